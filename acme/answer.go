@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/ca/answer"
+	"chancery/ca/clienterror"
 )
 
 // writeReply writes a reply.
@@ -82,7 +82,8 @@ func (s *Server) writeProblem(w http.ResponseWriter, r *http.Request, dir direct
 	s.countRefusal(r, p)
 	s.recordIncident(r, req, p)
 	if internal {
-		s.cfg.Log.Log(r.Context(), answer.For(err).LogLevel(), "acme request failed", "path", r.URL.Path, "status", p.Status, "err", err)
+		level := clienterror.For(err).LogLevel()
+		s.cfg.Log.Log(r.Context(), level, "acme request failed", "path", r.URL.Path, "status", p.Status, "err", err)
 	}
 
 	h := w.Header()

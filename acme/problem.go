@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery/ca/answer"
+	"chancery/ca/clienterror"
 	"chancery/ca/san"
 	"chancery/feature"
 	"chancery/internal/refusal"
@@ -146,13 +146,13 @@ func problemFor(err error) (p *Problem, internal bool) {
 		return problemOfRefusal(denial), false
 	}
 
-	told := answer.For(err)
+	told := clienterror.For(err)
 	switch {
 	case told.Transient():
 		p = problem(told.Status(), ServerInternal, "%s", told.Message)
 		p.retryAfter = retryAfter(told.Class)
 		return p, true
-	case told.Class == answer.Conflict:
+	case told.Class == clienterror.Conflict:
 		return problem(told.Status(), Malformed, "%s", told.Message), false
 	}
 
@@ -161,7 +161,7 @@ func problemFor(err error) (p *Problem, internal bool) {
 }
 
 // retryAfter is never below retrySoon, because a repetition costs an ACME client several requests.
-func retryAfter(c answer.Class) time.Duration {
+func retryAfter(c clienterror.Class) time.Duration {
 	return max(retrySoon, time.Duration(c.RetryAfter())*time.Second)
 }
 
@@ -205,7 +205,7 @@ func problemOfRefusal(r *refusal.Error) *Problem {
 		p.Subproblems = []*Problem{{Type: e.t, Detail: stripMarkup(r.Detail), Identifier: &id}}
 	}
 	if e.status == http.StatusServiceUnavailable {
-		p.retryAfter = retryAfter(answer.Unavailable)
+		p.retryAfter = retryAfter(clienterror.Unavailable)
 	}
 
 	return p

@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery/admin/approvalterms"
 	"chancery/admin/quorum"
-	"chancery/admin/terms"
 	"chancery/audit"
 )
 
@@ -52,7 +52,7 @@ type Action struct {
 
 	// Terms returns the certificates or signatures that the request approves, once there are signing limits. A pending request is cancelled
 	// if the answer changes, or becomes a *refusal.Error. It may be nil.
-	Terms func(ctx context.Context, parameters []byte) (terms.Terms, error)
+	Terms func(ctx context.Context, parameters []byte) (approvalterms.Terms, error)
 }
 
 // ErrUnchecked is the obstacle of a request that needs a PIN which has not been tried on its HSM yet. The next sweep tries it.

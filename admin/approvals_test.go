@@ -20,7 +20,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/dbstore/tables"
 	"chancery/internal/refusal"
 	"chancery/test/kit/await"
@@ -325,7 +325,7 @@ func refused(err error, code refusal.Code, says string) bool {
 
 func (r *room) verify() {
 	r.t.Helper()
-	if _, err := verify.Ledger(r.t.Context(), r.db.VerifySource(), nil); err != nil {
+	if _, err := integrity.Ledger(r.t.Context(), r.db.VerifySource(), nil); err != nil {
 		r.t.Errorf("audit verify: %v", err)
 	}
 }
@@ -750,12 +750,12 @@ func TestTamperApprovals(t *testing.T) {
 
 			r.wait(a.ID, admin.Done)
 			r.propose("k2")
-			if rep, err := verify.Ledger(t.Context(), r.db.VerifySource(), nil); err != nil || rep.Grants != 1 {
+			if rep, err := integrity.Ledger(t.Context(), r.db.VerifySource(), nil); err != nil || rep.Grants != 1 {
 				t.Fatalf("verifying the unchanged ledger = %+v, %v; want one grant", rep, err)
 			}
 
 			exec(r, change)
-			_, err := verify.Ledger(t.Context(), r.db.VerifySource(), nil)
+			_, err := integrity.Ledger(t.Context(), r.db.VerifySource(), nil)
 			var v *audit.Violation
 			if !errors.As(err, &v) {
 				t.Errorf("verify: %v; want a violation", err)
@@ -803,7 +803,7 @@ func TestForgedDecisions(t *testing.T) {
 			op := forge(r, &f, a)
 			must(r.ledger.Append(t.Context(), audit.Event(op, f)))
 
-			_, err := verify.Ledger(t.Context(), r.db.VerifySource(), nil)
+			_, err := integrity.Ledger(t.Context(), r.db.VerifySource(), nil)
 			var v *audit.Violation
 			if !errors.As(err, &v) {
 				t.Errorf("verify: %v; want a violation", err)

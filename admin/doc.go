@@ -42,8 +42,8 @@
 // # Terms for the signer
 //
 // Once an installation has signing limits, the approvals service adds to a request's parameters what a signer must know beyond the acts
-// (terms.go, and package terms). They come into force with the grant. A request whose terms are out of date is cancelled instead of being
-// granted.
+// (terms.go, and package approvalterms). They come into force with the grant. A request whose terms are out of date is cancelled instead of
+// being granted.
 //
 // # Releases
 //

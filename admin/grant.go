@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"sync"
 
+	"chancery/admin/approvalterms"
 	"chancery/admin/quorum"
-	"chancery/admin/terms"
 	"chancery/audit"
 )
 
@@ -17,7 +17,7 @@ type Grant struct {
 	signedApproval *quorum.SignedApproval // nil at genesis
 	storage        Storage                // of its request; nil at genesis
 
-	forSigner *terms.SignedApproval // nil unless its request has terms
+	forSigner *approvalterms.SignedApproval // nil unless its request has terms
 
 	mu   sync.Mutex
 	left map[string]int // how often an act may still be spent
@@ -143,7 +143,7 @@ func (g *Grant) SignedApproval() (*quorum.SignedApproval, bool) {
 }
 
 // ForSigner returns the signed approval that goes with each certificate or signature of the grant. It is nil unless the request has terms.
-func (g *Grant) ForSigner() *terms.SignedApproval {
+func (g *Grant) ForSigner() *approvalterms.SignedApproval {
 	if g == nil {
 		return nil
 	}

@@ -6,14 +6,14 @@ import (
 	"slices"
 	"time"
 
+	"chancery/admin/approvalterms"
 	"chancery/admin/quorum"
-	"chancery/admin/terms"
 	"chancery/audit"
 	"chancery/internal/refusal"
 )
 
 // PermitGrace is how long a [Permit] outlasts the time for voting on its request.
-const PermitGrace = terms.Grace
+const PermitGrace = approvalterms.Grace
 
 // Permit is the evidence that a release was approved. A [Grant] exists once, in one process. A permit can be made again from the votes, on
 // any node, so that a requester who was cut off can collect the remaining signatures. Each signature is made only once, because its ID
@@ -21,7 +21,7 @@ const PermitGrace = terms.Grace
 type Permit struct {
 	parameters ReleaseParameters
 	grant      [32]byte
-	forSigner  *terms.SignedApproval
+	forSigner  *approvalterms.SignedApproval
 }
 
 // Parameters returns what the approvers signed.
@@ -31,7 +31,7 @@ func (p *Permit) Parameters() ReleaseParameters { return p.parameters }
 func (p *Permit) Grant() [32]byte { return p.grant }
 
 // ForSigner is as [Grant.ForSigner].
-func (p *Permit) ForSigner() *terms.SignedApproval { return p.forSigner }
+func (p *Permit) ForSigner() *approvalterms.SignedApproval { return p.forSigner }
 
 // Permit verifies the approval of a release again. The state in the request's row decides nothing: the votes must verify, and must belong
 // to a grant in the audit log. It returns a *refusal.Error for a release that may not be signed.

@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"chancery/admin"
+	"chancery/admin/approvalterms"
 	"chancery/admin/quorum"
 	"chancery/admin/signlimit"
-	"chancery/admin/terms"
 	"chancery/audit"
 	"chancery/test/kit/expect"
 )
@@ -142,8 +142,8 @@ func TestPermitIsInvalidAfterTheOfficersChange(t *testing.T) {
 // changingLimits asks for a change of signing limits with every request.
 type changingLimits struct{ admin.SignerTerms }
 
-func (changingLimits) For(context.Context, string, []byte) (terms.Terms, error) {
-	return terms.Terms{SigningLimits: signlimit.Entries{"profile web": {Version: 1}}}, nil
+func (changingLimits) For(context.Context, string, []byte) (approvalterms.Terms, error) {
+	return approvalterms.Terms{SigningLimits: signlimit.Entries{"profile web": {Version: 1}}}, nil
 }
 
 func TestReleaseCannotChangeSigningLimits(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 
+	"chancery/admin/approvalterms"
 	"chancery/admin/quorum"
-	"chancery/admin/terms"
 	"chancery/audit"
 )
 
@@ -65,7 +65,7 @@ func (rs *Resolutions) add(ctx context.Context, h History, rec Record) (later bo
 	if err != nil {
 		return false, fmt.Errorf("%w: proposal %s: %v", audit.ErrTampered, quorum.ProposalID(rec.Hash), err)
 	}
-	if !terms.IsResolution(p.Action, rec.Parameters) {
+	if !approvalterms.IsResolution(p.Action, rec.Parameters) {
 		return false, nil
 	}
 

@@ -9,7 +9,7 @@ import (
 
 	"chancery/admin/quorum"
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/test/kit/await"
 )
 
@@ -35,7 +35,7 @@ func TestAttack_HSM_11_UserListRolledBack(t *testing.T) {
 
 			at := must(r.approvals.UserLists(t.Context())).Changes[0].Leaf
 			r.verify()
-			s := verify.NewSweeper(r.ledger, r.db, verify.SweepOptions{Every: 20 * time.Millisecond})
+			s := integrity.NewSweeper(r.ledger, r.db, integrity.SweepOptions{Every: 20 * time.Millisecond})
 			ctx, end := context.WithCancel(t.Context())
 			ended := make(chan error, 1)
 			go func() { ended <- s.Run(ctx) }()
@@ -67,7 +67,8 @@ func TestAttack_HSM_11_UserListRolledBack(t *testing.T) {
 			}
 
 			var v *audit.Violation
-			if _, err := verify.Ledger(t.Context(), r.db.VerifySource(), nil); !errors.As(err, &v) && !errors.Is(err, audit.ErrTampered) {
+			_, err = integrity.Ledger(t.Context(), r.db.VerifySource(), nil)
+			if !errors.As(err, &v) && !errors.Is(err, audit.ErrTampered) {
 				t.Errorf("audit verify: %v", err)
 			}
 		})

@@ -6,18 +6,18 @@ import (
 	"errors"
 	"fmt"
 
+	"chancery/admin/approvalterms"
 	"chancery/admin/quorum"
 	"chancery/admin/signlimit"
-	"chancery/admin/terms"
 	"chancery/internal/refusal"
 )
 
-// SignerTerms derives what a signer must know about requests, and tells it of the requests that are granted. See package terms.
+// SignerTerms derives what a signer must know about requests, and tells it of the requests that are granted. See package approvalterms.
 type SignerTerms interface {
 	// InUse reports whether the installation has signing limits. Without them, only the request for the first limits has terms.
 	InUse(ctx context.Context) bool
 	// For returns the terms that a request needs now. Its parameters have none.
-	For(ctx context.Context, action string, parameters []byte) (terms.Terms, error)
+	For(ctx context.Context, action string, parameters []byte) (approvalterms.Terms, error)
 	// Granted brings the terms of all granted requests into force on this node, and returns the signing limits after that.
 	Granted(ctx context.Context) signlimit.Entries
 }
@@ -27,8 +27,8 @@ type noTerms struct{}
 
 func (noTerms) InUse(context.Context) bool                { return false }
 func (noTerms) Granted(context.Context) signlimit.Entries { return nil }
-func (noTerms) For(context.Context, string, []byte) (terms.Terms, error) {
-	return terms.Terms{}, nil
+func (noTerms) For(context.Context, string, []byte) (approvalterms.Terms, error) {
+	return approvalterms.Terms{}, nil
 }
 
 // WithTerms returns the canonical parameters of a request with the terms that it needs now, in place of any that they have. An officer
@@ -39,7 +39,7 @@ func (b *Approvals) WithTerms(ctx context.Context, action string, parameters []b
 		return nil, refusal.New(refusal.BadProposal, "parameters", "%v", err)
 	}
 
-	own := terms.Without(parameters)
+	own := approvalterms.Without(parameters)
 	needed, err := b.neededTerms(ctx, action, own)
 	if err != nil {
 		return nil, err
@@ -49,17 +49,17 @@ func (b *Approvals) WithTerms(ctx context.Context, action string, parameters []b
 	if err := needed.Check(action); err != nil {
 		return nil, refusal.New(refusal.BadProposal, "parameters", "%v", err)
 	}
-	if parameters, err = terms.With(own, needed); err != nil {
+	if parameters, err = approvalterms.With(own, needed); err != nil {
 		return nil, refusal.New(refusal.BadProposal, "parameters", "%v", err)
 	}
 	return parameters, nil
 }
 
 // neededTerms joins the signing limits that a request changes with what its action says that it approves.
-func (b *Approvals) neededTerms(ctx context.Context, action string, parameters []byte) (terms.Terms, error) {
+func (b *Approvals) neededTerms(ctx context.Context, action string, parameters []byte) (approvalterms.Terms, error) {
 	needed, err := b.cfg.SignerTerms.For(ctx, action, parameters)
 	if err != nil {
-		return terms.Terms{}, err
+		return approvalterms.Terms{}, err
 	}
 
 	derive := b.cfg.Actions[action].Terms
@@ -69,18 +69,18 @@ func (b *Approvals) neededTerms(ctx context.Context, action string, parameters [
 
 	approved, err := derive(ctx, parameters)
 	if err != nil {
-		return terms.Terms{}, err
+		return approvalterms.Terms{}, err
 	}
 	approved.SigningLimits = needed.SigningLimits
 	return approved, nil
 }
 
 // forSigner returns the signed approval that a signer needs beside a message, or nil for a request without terms.
-func forSigner(votes *quorum.SignedApproval, parameters []byte) *terms.SignedApproval {
-	if !terms.In(parameters) {
+func forSigner(votes *quorum.SignedApproval, parameters []byte) *approvalterms.SignedApproval {
+	if !approvalterms.In(parameters) {
 		return nil
 	}
-	return &terms.SignedApproval{Votes: *votes, Parameters: parameters}
+	return &approvalterms.SignedApproval{Votes: *votes, Parameters: parameters}
 }
 
 // completeAsk returns the parameters of a new request with their terms. Like the acts, these are never taken from the requester.
@@ -90,7 +90,7 @@ func (b *Approvals) completeAsk(ctx context.Context, a Ask, parameters []byte) (
 		return nil, err
 	}
 
-	alreadyFixed := a.Officer != "" || terms.In(parameters)
+	alreadyFixed := a.Officer != "" || approvalterms.In(parameters)
 	if alreadyFixed && !bytes.Equal(parameters, complete) {
 		return nil, refusal.New(refusal.BadProposal, "parameters",
 			"the request does not have the terms that the signing limits need now; ask again, with the same version as the server")
@@ -120,11 +120,11 @@ func (b *Approvals) checkTerms(ctx context.Context, action string, rec Record) e
 // taken their version. That happens if two nodes grant at the same time.
 func (b *Approvals) bringTermsIntoForce(ctx context.Context, action string, parameters []byte) error {
 	inForce := b.cfg.SignerTerms.Granted(ctx)
-	if !terms.In(parameters) {
+	if !approvalterms.In(parameters) {
 		return nil
 	}
 
-	t, err := terms.Of(action, parameters)
+	t, err := approvalterms.Of(action, parameters)
 	if err != nil {
 		return err
 	}
@@ -145,7 +145,7 @@ func (b *Approvals) grantUnlessOutdated(ctx context.Context, f inForce, rec Reco
 	}
 
 	// The terms may build on a key that another node has just made, and a cancellation is for good.
-	if terms.In(rec.Parameters) {
+	if approvalterms.In(rec.Parameters) {
 		b.cfg.AwaitOtherNodes(ctx)
 	}
 
@@ -153,7 +153,7 @@ func (b *Approvals) grantUnlessOutdated(ctx context.Context, f inForce, rec Reco
 	if why != nil && !errors.Is(why, errTermsChanged) {
 		return why
 	}
-	if why == nil && terms.In(rec.Parameters) {
+	if why == nil && approvalterms.In(rec.Parameters) {
 		why = b.cfg.Actions[p.Action].obsolete(ctx, rec)
 	}
 

@@ -976,8 +976,8 @@ func TestAttack_WEB_18_HiddenDifference(t *testing.T) {
 		return quorum.UserList{Version: 1, Quorum: 2, Officers: []quorum.Officer{{Name: "mallory", Roles: roles}}}
 	}
 
-	group := func(hsms ...string) quorum.UserList {
-		return quorum.UserList{Version: 1, Quorum: 2, Groups: []quorum.Group{{Name: "night", Quorum: 1, Members: hsms}}}
+	group := func(members ...string) quorum.UserList {
+		return quorum.UserList{Version: 1, Quorum: 2, Groups: []quorum.Group{{Name: "night", Quorum: 1, Members: members}}}
 	}
 	for name, c := range map[string][2]quorum.UserList{
 		"a vote":             {officers(key("x crypto-officer")), officers(key("x"), rbac.Assignment{Role: rbac.CryptoOfficer})},

@@ -3,68 +3,68 @@ package audit
 import (
 	"crypto/x509"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/internal/plaintext"
 )
 
-// Package base declares and documents what the HSM processes share with the audit log. These are the same names for all other code.
+// Package logformat declares and documents what the HSM processes share with the audit log. These are the same names for all other code.
 
-// The types of package base.
+// The types of package logformat.
 type (
-	LedgerID   = base.LedgerID
-	Checkpoint = base.Checkpoint
-	Purpose    = base.Purpose
-	Electorate = base.Electorate
+	LedgerID   = logformat.LedgerID
+	Checkpoint = logformat.Checkpoint
+	Purpose    = logformat.Purpose
+	Electorate = logformat.Electorate
 )
 
-// NoIndex is [base.NoIndex].
-const NoIndex = base.NoIndex
+// NoIndex is [logformat.NoIndex].
+const NoIndex = logformat.NoIndex
 
 // The purposes of keys.
 const (
-	PurposeIssuer     = base.PurposeIssuer
-	PurposeOCSP       = base.PurposeOCSP
-	PurposeCheckpoint = base.PurposeCheckpoint
-	PurposeCode       = base.PurposeCode
-	PurposeDocument   = base.PurposeDocument
-	PurposeTimestamp  = base.PurposeTimestamp
-	PurposeProbe      = base.PurposeProbe
-	PurposeSecret     = base.PurposeSecret
-	PurposeOpenPGP    = base.PurposeOpenPGP
-	PurposeDigest     = base.PurposeDigest
-	PurposeEncryption = base.PurposeEncryption
-	PurposeDecrypt    = base.PurposeDecrypt
-	PurposeEnvelope   = base.PurposeEnvelope
-	PurposeSSHUser    = base.PurposeSSHUser
-	PurposeSSHHost    = base.PurposeSSHHost
+	PurposeIssuer     = logformat.PurposeIssuer
+	PurposeOCSP       = logformat.PurposeOCSP
+	PurposeCheckpoint = logformat.PurposeCheckpoint
+	PurposeCode       = logformat.PurposeCode
+	PurposeDocument   = logformat.PurposeDocument
+	PurposeTimestamp  = logformat.PurposeTimestamp
+	PurposeProbe      = logformat.PurposeProbe
+	PurposeSecret     = logformat.PurposeSecret
+	PurposeOpenPGP    = logformat.PurposeOpenPGP
+	PurposeDigest     = logformat.PurposeDigest
+	PurposeEncryption = logformat.PurposeEncryption
+	PurposeDecrypt    = logformat.PurposeDecrypt
+	PurposeEnvelope   = logformat.PurposeEnvelope
+	PurposeSSHUser    = logformat.PurposeSSHUser
+	PurposeSSHHost    = logformat.PurposeSSHHost
 )
 
-// ParsePurpose is [base.ParsePurpose].
-func ParsePurpose(s string) (Purpose, error) { return base.ParsePurpose(s) }
+// ParsePurpose is [logformat.ParsePurpose].
+func ParsePurpose(s string) (Purpose, error) { return logformat.ParsePurpose(s) }
 
-// Digest is [base.Digest].
-func Digest(name string, x []byte) [32]byte { return base.Digest(name, x) }
+// Digest is [logformat.Digest].
+func Digest(name string, x []byte) [32]byte { return logformat.Digest(name, x) }
 
 // Text is [plaintext.Normalize].
 func Text(s string, max int) string { return plaintext.Normalize(s, max) }
 
-// BatchRoot is [base.BatchRoot].
-func BatchRoot(items [][]byte) [32]byte { return base.BatchRoot(items) }
+// BatchRoot is [logformat.BatchRoot].
+func BatchRoot(items [][]byte) [32]byte { return logformat.BatchRoot(items) }
 
-// IsDiskFull is [base.IsDiskFull].
-func IsDiskFull(err error) bool { return base.IsDiskFull(err) }
+// IsDiskFull is [logformat.IsDiskFull].
+func IsDiskFull(err error) bool { return logformat.IsDiskFull(err) }
 
-// Origin is [base.Origin].
-func Origin(domain string, id LedgerID) string { return base.Origin(domain, id) }
+// Origin is [logformat.Origin].
+func Origin(domain string, id LedgerID) string { return logformat.Origin(domain, id) }
 
-// ParseCheckpoint is [base.ParseCheckpoint].
-func ParseCheckpoint(text string) (Checkpoint, error) { return base.ParseCheckpoint(text) }
+// ParseCheckpoint is [logformat.ParseCheckpoint].
+func ParseCheckpoint(text string) (Checkpoint, error) { return logformat.ParseCheckpoint(text) }
 
-// AnyShard is [base.AnyShard].
-const AnyShard = base.AnyShard
+// AnyShard is [logformat.AnyShard].
+const AnyShard = logformat.AnyShard
 
-// ShardOf is [base.ShardOf].
-func ShardOf(c *x509.Certificate) uint64 { return base.ShardOf(c) }
+// ShardOf is [logformat.ShardOf].
+func ShardOf(c *x509.Certificate) uint64 { return logformat.ShardOf(c) }
 
-// ShardOfCRL is [base.ShardOfCRL].
-func ShardOfCRL(l *x509.RevocationList) (shard uint64, named bool) { return base.ShardOfCRL(l) }
+// ShardOfCRL is [logformat.ShardOfCRL].
+func ShardOfCRL(l *x509.RevocationList) (shard uint64, named bool) { return logformat.ShardOfCRL(l) }

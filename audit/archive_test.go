@@ -21,7 +21,7 @@ import (
 
 	"chancery/audit"
 	"chancery/audit/archive"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/dbstore/certificates"
 	"chancery/dbstore/tables"
 	"chancery/ops/archiver"
@@ -93,7 +93,7 @@ func (b *bench) restart() {
 }
 
 func (b *bench) sweepOnce() error {
-	return verify.NewSweeper(b.ledger, b.db, verify.SweepOptions{}).RunRound(context.Background())
+	return integrity.NewSweeper(b.ledger, b.db, integrity.SweepOptions{}).RunRound(context.Background())
 }
 
 func (b *bench) rows(from string) (n int) {
@@ -448,7 +448,7 @@ func TestAttack_AUD_20_inventedSummary(t *testing.T) {
 		must(0, b.db.Leaves(ctx, 0, 256, func(_ uint64, leaf []byte) error { c.Leaves = append(c.Leaves, leaf); return nil }))
 		must(0, b.db.History().Collect(ctx, c, time.Now()))
 		r := must(b.files.Write(ctx, b.ledger.ID(), c))
-		r.Summary = must(verify.Summarize(c))
+		r.Summary = must(integrity.Summarize(c))
 		r.Summary.Kept = slices.DeleteFunc(r.Summary.Kept, func(i uint64) bool { return must(b.ledger.Leaf(ctx, i)).Op == audit.OpRevoke })
 
 		entry, row, err := r.Announce()
@@ -630,7 +630,7 @@ func TestTrimming(t *testing.T) {
 		must(0, c.Sign(context.Background()))
 	}
 
-	s := b.sweeping(verify.SweepOptions{Every: 5 * time.Millisecond})
+	s := b.sweeping(integrity.SweepOptions{Every: 5 * time.Millisecond})
 	b.await("the sweeper has seen the files", func() bool { return !s.State().Whole.IsZero() })
 	pieces := map[[32]byte][]byte{}
 	for name, trim := range map[string]func(uint64, audit.PieceKeeper) error{"journal": b.journal.Trim, "anchor": c.TrimAnchor} {

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/test/kit/expect"
 )
 
@@ -61,7 +61,7 @@ func TestBatchesAreBounded(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			_, err = verify.Ledger(t.Context(), b.db.VerifySource(), nil)
+			_, err = integrity.Ledger(t.Context(), b.db.VerifySource(), nil)
 			if tc.reason != "" {
 				expect.Error(t, "verifying the ledger", err, tc.reason)
 			} else if err != nil {

@@ -427,7 +427,7 @@ func (c *Checkpointer) sign(ctx context.Context) (Checkpoint, error) {
 }
 
 // hasTrustedSigner reports whether one of the lines is by a key that verifiers already trust: a key of genesis or of a replacement, or a
-// key whose generation a smaller signed checkpoint covers. Package verify explains the rule.
+// key whose generation a smaller signed checkpoint covers. Package integrity explains the rule.
 func (c *Checkpointer) hasTrustedSigner(ctx context.Context, size uint64, lines []CheckpointLine) (bool, error) {
 	eldest := uint64(NoIndex)
 	for _, l := range lines {

@@ -101,7 +101,7 @@ func GeneratedCheckpointKey(leaf Leaf, genesis [32]byte) []byte {
 }
 
 // CheckpointKeys returns the keys (SPKI DER) that sign an audit log's checkpoints: the keys of entry 0, then the keys that the entries at
-// keyEntries generated under grants of the officers. It trusts the stored entries, which package verify does not.
+// keyEntries generated under grants of the officers. It trusts the stored entries, which package integrity does not.
 //
 // One stolen checkpoint key and write access to the database are enough to fork the log. The key of a removed HSM can fork only the
 // time before its removal. Anchors, the workers' journals and checkpoints that others have kept expose the fork.

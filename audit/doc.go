@@ -1,6 +1,6 @@
 // Package audit is Chancery's audit log: an append-only Merkle tree (RFC 6962 §2.1) that records every use of a private key and every
 // decision about such a key. It guards against anyone who can write to the database or restore an old copy of it, including the CA's own
-// administrators. It cannot prevent such a change, but it makes it visible, and then nothing more is signed. Package verify does the
+// administrators. It cannot prevent such a change, but it makes it visible, and then nothing more is signed. Package integrity does the
 // checking. The storage authenticates the head, so that only the nodes can append.
 //
 // The package knows nothing of SQL, HTTP or PKCS #11: dbstore implements [Storage], and hsmstore [CheckpointSigner]. Its

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 )
 
 // Format says which verifier an entry needs. An export states the highest format of its entries as its version, so that an older
@@ -119,7 +119,7 @@ func (l Leaf) CheckKnown() error {
 	if _, known := opNames[l.Op]; !known {
 		return fmt.Errorf("unknown operation %d: %w", l.Op, ErrNewer)
 	}
-	if purpose, _ := l.Uint(TagPurpose); purpose > uint64(base.LastPurpose) {
+	if purpose, _ := l.Uint(TagPurpose); purpose > uint64(logformat.LastPurpose) {
 		return fmt.Errorf("unknown purpose %d: %w", purpose, ErrNewer)
 	}
 	return nil

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/mod/sumdb/tlog"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/internal/plaintext"
 )
 
@@ -259,11 +259,11 @@ func (f *Fields) Uint8(t Tag, n uint8) { f.Bytes(t, []byte{n}) }
 func (f *Fields) Uint64(t Tag, n uint64) { f.Bytes(t, binary.BigEndian.AppendUint64(nil, n)) }
 
 // List sets a field to u16-length-prefixed items.
-func (f *Fields) List(t Tag, items ...[]byte) { f.Bytes(t, base.EncodeList(items...)) }
+func (f *Fields) List(t Tag, items ...[]byte) { f.Bytes(t, logformat.EncodeList(items...)) }
 
 // ParseList reads what [Fields.List] wrote. Its errors wrap [ErrLeaf].
 func ParseList(b []byte) ([][]byte, error) {
-	items, err := base.ParseList(b)
+	items, err := logformat.ParseList(b)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrLeaf, err)
 	}

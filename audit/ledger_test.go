@@ -29,7 +29,7 @@ import (
 
 	"chancery/audit"
 	"chancery/audit/archive"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/ca"
 	"chancery/dbstore"
 	"chancery/dbstore/tables"
@@ -188,7 +188,7 @@ func (b *bench) checkpoint() string {
 	return n
 }
 
-func (b *bench) verify() (verify.Report, error) {
+func (b *bench) verify() (integrity.Report, error) {
 	b.Helper()
 
 	db, err := tables.OpenSnapshot(context.Background(), b.url)
@@ -211,11 +211,11 @@ func (b *bench) verify() (verify.Report, error) {
 		anchors = append(anchors, a)
 	}
 
-	return verify.Ledger(context.Background(), db.VerifySource(), journal, anchors...)
+	return integrity.Ledger(context.Background(), db.VerifySource(), journal, anchors...)
 }
 
 // report verifies the ledger, and ends the test if it does not verify.
-func (b *bench) report() verify.Report {
+func (b *bench) report() integrity.Report {
 	b.Helper()
 
 	rep, err := b.verify()

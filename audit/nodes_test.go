@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/dbstore/tables"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
@@ -360,7 +360,7 @@ type countedSnapshots struct {
 	ended  atomic.Int64
 }
 
-func (c *countedSnapshots) Snapshot(ctx context.Context, fn func(verify.Source) error) error {
+func (c *countedSnapshots) Snapshot(ctx context.Context, fn func(integrity.Source) error) error {
 	c.paused.Lock()
 	defer c.paused.Unlock()
 	defer c.ended.Add(1)
@@ -379,7 +379,7 @@ func TestSweeperLeavesAFailoverToTheSequencer(t *testing.T) {
 			a.ended <- <-a.ended // for close
 
 			steps := &countedSnapshots{Store: a.db}
-			s := verify.NewSweeper(a.ledger, steps, verify.SweepOptions{Every: 5 * time.Millisecond})
+			s := integrity.NewSweeper(a.ledger, steps, integrity.SweepOptions{Every: 5 * time.Millisecond})
 			run, stop := context.WithCancel(t.Context())
 			var wg sync.WaitGroup
 			wg.Go(func() { must(0, s.Run(run)) })

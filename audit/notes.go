@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/mod/sumdb/tlog"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 )
 
 // The notes in this file are the personal details of the uses in a batch. They have nothing to do with the signed notes that
@@ -93,7 +93,7 @@ type Notes []SaltedNote
 func (ns Notes) hashes() []tlog.Hash {
 	hs := make([]tlog.Hash, len(ns))
 	for i := range ns {
-		hs[i] = base.BatchItemHash(ns[i].Hash[:])
+		hs[i] = logformat.BatchItemHash(ns[i].Hash[:])
 	}
 	return hs
 }

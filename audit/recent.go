@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/mod/sumdb/tlog"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 )
 
 // recentEntries keeps the newest committed entries in memory until [Ledger.Next] has passed them. A signer must be shown the intents of its
@@ -68,7 +68,7 @@ var ErrOtherHistory = errors.New("the database was rolled back, or has another h
 
 // Next returns at most limit entries that follow a tree, and the head up to which there are more. The entries are authentic, even if they
 // were read from the database. The error wraps [ErrOtherHistory] if this audit log does not begin with the tree.
-func (l *Ledger) Next(ctx context.Context, tree base.Tree, limit uint64) (leaves [][]byte, head Head, err error) {
+func (l *Ledger) Next(ctx context.Context, tree logformat.Tree, limit uint64) (leaves [][]byte, head Head, err error) {
 	head = l.Head()
 	if tree.Size > head.Size {
 		return nil, head, fmt.Errorf("%w: it has %d entries, not %d: %w", ErrTampered, head.Size, tree.Size, ErrOtherHistory)
@@ -85,7 +85,7 @@ func (l *Ledger) Next(ctx context.Context, tree base.Tree, limit uint64) (leaves
 		}
 	}
 
-	grown := base.Tree{Size: tree.Size, Range: slices.Clone(tree.Range)}
+	grown := logformat.Tree{Size: tree.Size, Range: slices.Clone(tree.Range)}
 	for _, leaf := range leaves {
 		grown.Add(LeafHash(leaf))
 	}
@@ -104,7 +104,7 @@ func (l *Ledger) Next(ctx context.Context, tree base.Tree, limit uint64) (leaves
 }
 
 // continues reports whether a head of this process begins with a tree.
-func (l *Ledger) continues(ctx context.Context, tree base.Tree, head Head) (bool, error) {
+func (l *Ledger) continues(ctx context.Context, tree logformat.Tree, head Head) (bool, error) {
 	if tree.Size == head.Size || tree.Size == 0 {
 		return tree.Size == 0 || tree.Root() == head.Root(), nil
 	}
@@ -120,8 +120,8 @@ func (l *Ledger) continues(ctx context.Context, tree base.Tree, head Head) (bool
 }
 
 // TreeAt returns the tree of the first n entries of an audit log that has size entries.
-func TreeAt(ctx context.Context, r Reader, size, n uint64) (base.Tree, error) {
-	tree := base.Tree{Size: n}
+func TreeAt(ctx context.Context, r Reader, size, n uint64) (logformat.Tree, error) {
+	tree := logformat.Tree{Size: n}
 	for level := 63; level >= 0; level-- {
 		if n>>level&1 == 0 {
 			continue
@@ -129,7 +129,7 @@ func TreeAt(ctx context.Context, r Reader, size, n uint64) (base.Tree, error) {
 
 		hash, err := nodeHash(ctx, r, size, level, n>>level-1)
 		if err != nil {
-			return base.Tree{}, fmt.Errorf("computing the tree of %d entries: %w", n, err)
+			return logformat.Tree{}, fmt.Errorf("computing the tree of %d entries: %w", n, err)
 		}
 		tree.Range = append(tree.Range, hash)
 	}

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/test/kit/expect"
 )
 
@@ -32,7 +32,7 @@ func TestNextTellsAnotherHistoryFromAChangedEntry(t *testing.T) {
 	b := newLedger(t)
 	b.fill(150)
 	head := b.ledger.Head()
-	next := func(tree base.Tree) error {
+	next := func(tree logformat.Tree) error {
 		_, _, err := b.ledger.Next(t.Context(), tree, 100)
 		return err
 	}
@@ -41,7 +41,7 @@ func TestNextTellsAnotherHistoryFromAChangedEntry(t *testing.T) {
 	forked.Add(audit.LeafHash([]byte("another entry")))
 	expect.ErrorIs(t, "a fork", next(forked), audit.ErrOtherHistory)
 
-	longer := base.Tree(b.ledger.Head())
+	longer := logformat.Tree(b.ledger.Head())
 	longer.Range = append(longer.Range[:0:0], longer.Range...)
 	longer.Add(audit.LeafHash([]byte("a lost entry")))
 	expect.ErrorIs(t, "a longer tree", next(longer), audit.ErrOtherHistory)
@@ -54,7 +54,7 @@ func TestNextNeedsNoDatabaseForNewEntries(t *testing.T) {
 	onlySQLite(t)
 	b := newLedger(t)
 	ledger := must(audit.Open(t.Context(), b.db, audit.Options{Node: "other", KeepRecent: true}))
-	before := base.Tree(ledger.Head())
+	before := logformat.Tree(ledger.Head())
 
 	expect.ErrorIs(t, "appending", ledger.Replay(func(r *audit.Replay) error {
 		entry := audit.Leaf{Kind: audit.KindEvent, Op: audit.OpConfig, Ledger: ledger.ID(), Time: time.Now(), Closes: audit.NoIndex}

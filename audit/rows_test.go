@@ -19,7 +19,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/admin/quorum"
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/ca"
 	"chancery/ca/san"
 	"chancery/hsmstore"
@@ -334,7 +334,7 @@ func TestTamperRows(t *testing.T) {
 				t.Fatalf("verify = %+v, %v; want 4 certificates, 3 revocations, 1 open intent and 1 anchored checkpoint", rep, err)
 			}
 
-			s := b.sweeping(verify.SweepOptions{Every: 20 * time.Millisecond})
+			s := b.sweeping(integrity.SweepOptions{Every: 20 * time.Millisecond})
 			b.await("the sweeper has read all twice", func() bool { return !s.State().Whole.IsZero() })
 			if alarms := s.State().Alarms; len(alarms) > 0 {
 				t.Fatalf("alarms before: %v", alarms)

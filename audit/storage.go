@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/mod/sumdb/tlog"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 )
 
 // Errors that callers branch on with [errors.Is]. The errors of this package and of its storage wrap them.
@@ -17,7 +17,7 @@ var (
 	// or [ErrTampered], or the COMMIT of a [Ledger.Write] gave no clear answer.
 	ErrUnavailable = errors.New("audit log unavailable")
 	// ErrDiskFull says why something is unavailable: the disk of a journal or of the database has no free space.
-	ErrDiskFull = base.ErrDiskFull
+	ErrDiskFull = logformat.ErrDiskFull
 	// ErrBusy means that the audit log's queue is full. Nothing was changed; try later.
 	ErrBusy = errors.New("audit log queue is full")
 	// ErrConflict means that a row change found a state other than the state that it expects.

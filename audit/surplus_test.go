@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/test/kit/expect"
 )
 
@@ -18,7 +18,7 @@ const (
 )
 
 func TestReadCounts(t *testing.T) {
-	got, err := verify.ReadCounts(strings.NewReader("to,count,from,key_spki_sha256,token_serial\n2026-07-01T12:00:00+02:00,7,,AA" +
+	got, err := integrity.ReadCounts(strings.NewReader("to,count,from,key_spki_sha256,token_serial\n2026-07-01T12:00:00+02:00,7,,AA" +
 		someKey[2:] + ",T1\n2026-07-01T12:00:00.5Z,0,2026-06-01T00:00:00Z," + someKey + ",T1\n"))
 	if err != nil || len(got) != 2 {
 		t.Fatalf("ReadCounts = %+v, %v; want two counts", got, err)
@@ -31,14 +31,14 @@ func TestReadCounts(t *testing.T) {
 	expect.Equal(t, "the line of the second count", got[1].Line, 3)
 
 	for _, to := range []string{"2026-07-01 10:00:00Z", "2026-07-01T12:00:00+0200", "2026-07-01 12:00:00+02"} {
-		same := must(verify.ReadCounts(strings.NewReader(countsHeader + "T1," + someKey + ",7,," + to)))
+		same := must(integrity.ReadCounts(strings.NewReader(countsHeader + "T1," + someKey + ",7,," + to)))
 		expect.Equal(t, "the hour in UTC of "+to, same[0].To.UTC().Hour(), 10)
 	}
 
 	// by a spreadsheet
 	saved := "Uses in July;;;;;\r\nToken serial;Key SPKI SHA256;Count;From;To;Remarks\r\nT1;" + someKey +
 		";7;;2026-07-01T12:00:00Z;\r\n;;;;;\r\n"
-	got, err = verify.ReadCounts(strings.NewReader("\ufeff" + saved))
+	got, err = integrity.ReadCounts(strings.NewReader("\ufeff" + saved))
 	if err != nil || len(got) != 1 {
 		t.Fatalf("ReadCounts of a spreadsheet = %+v, %v; want one count", got, err)
 	}
@@ -62,7 +62,7 @@ func TestReadCounts(t *testing.T) {
 			"line 3: line 2"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := verify.ReadCounts(strings.NewReader(c.text))
+			_, err := integrity.ReadCounts(strings.NewReader(c.text))
 			expect.Error(t, "ReadCounts", err, c.says)
 		})
 	}
@@ -72,7 +72,7 @@ func FuzzReadCounts(f *testing.F) {
 	f.Add(countsHeader + "T1," + someKey + ",1,,2026-07-01T12:00:00Z\n")
 	f.Add("to,count,from,key_spki_sha256,token_serial\n")
 	f.Fuzz(func(t *testing.T, text string) {
-		counts, err := verify.ReadCounts(strings.NewReader(text))
+		counts, err := integrity.ReadCounts(strings.NewReader(text))
 		for _, c := range counts {
 			if err == nil && (c.Token == "" || !c.From.Before(c.To)) {
 				t.Errorf("ReadCounts accepted %+v, want a token and a period that ends after it begins", c)
@@ -163,7 +163,7 @@ func TestSurplusBounds(t *testing.T) {
 		}
 
 		least, most = least+step.least, most+step.most
-		tally, err := verify.ReadTally(ctx, b.db, b.ledger.Head().Size)
+		tally, err := integrity.ReadTally(ctx, b.db, b.ledger.Head().Size)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -173,13 +173,13 @@ func TestSurplusBounds(t *testing.T) {
 		t.Run(step.name, func(t *testing.T) { checkBounds(t, tally, least, most) })
 	}
 
-	tally, err := verify.ReadTally(ctx, b.db, b.ledger.Head().Size)
+	tally, err := integrity.ReadTally(ctx, b.db, b.ledger.Head().Size)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	t.Run("the journal tells the attempts before a crash", func(t *testing.T) {
-		c := verify.SignatureCount{Token: "T1", Key: intent(0).Key, To: time.Now()}
+		c := integrity.SignatureCount{Token: "T1", Key: intent(0).Key, To: time.Now()}
 		if got := tally.Compare(c, witness{journals: 1, underIntent: map[uint64]uint64{crashed: 1}}, time.Hour); int(got.Most) != most-2 {
 			t.Errorf("with the journal at most %d, want %d", got.Most, most-2)
 		}
@@ -189,7 +189,7 @@ func TestSurplusBounds(t *testing.T) {
 	})
 
 	t.Run("too few signatures are a note, not an alarm", func(t *testing.T) {
-		later := verify.SignatureCount{Token: "T1", Key: intent(0).Key, To: time.Now().Add(2 * time.Second)}
+		later := integrity.SignatureCount{Token: "T1", Key: intent(0).Key, To: time.Now().Add(2 * time.Second)}
 		if got := tally.Compare(later, witness{}, 0); got.Surplus || !strings.Contains(got.Note, fmt.Sprintf("at least %d", least)) {
 			t.Errorf("no signature at all: %s", got)
 		}
@@ -197,9 +197,9 @@ func TestSurplusBounds(t *testing.T) {
 }
 
 // checkBounds compares counts around the bounds, of an unknown token, and from before all intents.
-func checkBounds(t *testing.T, tally *verify.Tally, least, most int) {
+func checkBounds(t *testing.T, tally *integrity.Tally, least, most int) {
 	for n := max(least-1, 0); n <= most+1; n++ {
-		c := verify.SignatureCount{Token: "T1", Key: intent(0).Key, Count: uint64(n), To: time.Now()}
+		c := integrity.SignatureCount{Token: "T1", Key: intent(0).Key, Count: uint64(n), To: time.Now()}
 		got := tally.Compare(c, witness{}, time.Hour)
 		got.Least = uint64(least) // an hour of skew allows fewer
 		if got.Surplus != (n > most) || int(got.Most) != most {
@@ -207,11 +207,11 @@ func checkBounds(t *testing.T, tally *verify.Tally, least, most int) {
 		}
 	}
 
-	if got := tally.Compare(verify.SignatureCount{Token: "T2", Key: intent(0).Key, Count: 100, To: time.Now()}, witness{},
+	if got := tally.Compare(integrity.SignatureCount{Token: "T2", Key: intent(0).Key, Count: 100, To: time.Now()}, witness{},
 		0); !got.Surplus {
 		t.Errorf("a token that the ledger does not know has signed: %s", got)
 	}
-	if got := tally.Compare(verify.SignatureCount{Token: "T1", Key: intent(0).Key, Count: 100, To: time.Now().Add(-time.Hour)},
+	if got := tally.Compare(integrity.SignatureCount{Token: "T1", Key: intent(0).Key, Count: 100, To: time.Now().Add(-time.Hour)},
 		witness{}, 0); got.Most != 0 {
 		t.Errorf("%d signatures before all intents", got.Most)
 	}
@@ -230,12 +230,12 @@ func TestSurplusOfOlderKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	tally, err := verify.ReadTally(context.Background(), b.db, b.ledger.Head().Size)
+	tally, err := integrity.ReadTally(context.Background(), b.db, b.ledger.Head().Size)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	c := verify.SignatureCount{Token: "T1", Key: intent(0).Key, Count: 1000, To: time.Now()}
+	c := integrity.SignatureCount{Token: "T1", Key: intent(0).Key, Count: 1000, To: time.Now()}
 	if got := tally.Compare(c, witness{}, 0); got.Surplus || !strings.Contains(got.Note, "adopted") {
 		t.Errorf("since it came there: %s", got)
 	}
@@ -248,8 +248,8 @@ func TestSurplusOfOlderKeys(t *testing.T) {
 
 func TestCountsBetween(t *testing.T) {
 	at := func(hour int) time.Time { return time.Date(2026, 7, 1, hour, 0, 0, 0, time.UTC) }
-	one := func(count uint64, from, to int) verify.SignatureCount {
-		c := verify.SignatureCount{Token: "T", Count: count, To: at(to)}
+	one := func(count uint64, from, to int) integrity.SignatureCount {
+		c := integrity.SignatureCount{Token: "T", Count: count, To: at(to)}
 		if from > 0 {
 			c.From = at(from)
 		}
@@ -257,7 +257,7 @@ func TestCountsBetween(t *testing.T) {
 	}
 
 	for name, c := range map[string]struct {
-		earlier, later verify.SignatureCount
+		earlier, later integrity.SignatureCount
 		count          uint64
 		from           int
 		reset          bool
@@ -270,7 +270,7 @@ func TestCountsBetween(t *testing.T) {
 		"not later at all": {one(5, 0, 3), one(9, 0, 3), 0, 0, true},
 		"the wrong way":    {one(5, 0, 4), one(9, 0, 3), 0, 0, true},
 	} {
-		between, reset := verify.CountsBetween([]verify.SignatureCount{c.earlier}, []verify.SignatureCount{c.later})
+		between, reset := integrity.CountsBetween([]integrity.SignatureCount{c.earlier}, []integrity.SignatureCount{c.later})
 		switch {
 		case c.reset && (len(reset) != 1 || len(between) != 0):
 			t.Errorf("%s: %+v, want none", name, between)

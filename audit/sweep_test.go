@@ -14,16 +14,16 @@ import (
 	"golang.org/x/sys/unix"
 
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/test/kit/await"
 )
 
 // sweeping runs a sweeper in the ledger of b until the test ends.
-func (b *bench) sweeping(opt verify.SweepOptions) *verify.Sweeper {
-	return b.runSweeper(verify.NewSweeper(b.ledger, b.db, opt))
+func (b *bench) sweeping(opt integrity.SweepOptions) *integrity.Sweeper {
+	return b.runSweeper(integrity.NewSweeper(b.ledger, b.db, opt))
 }
 
-func (b *bench) runSweeper(s *verify.Sweeper) *verify.Sweeper {
+func (b *bench) runSweeper(s *integrity.Sweeper) *integrity.Sweeper {
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- s.Run(ctx) }()
@@ -49,7 +49,7 @@ func TestSweeperFollows(t *testing.T) {
 	b.fill(300)
 	b.checkpoint()
 
-	s := b.sweeping(verify.SweepOptions{Every: 20 * time.Millisecond, Chunk: 100})
+	s := b.sweeping(integrity.SweepOptions{Every: 20 * time.Millisecond, Chunk: 100})
 	size := func() uint64 { return b.ledger.Head().Size }
 	b.await("all is read", func() bool { return s.State().Swept == size() })
 	b.fill(200) // a writer beside it
@@ -65,7 +65,7 @@ func TestSweeperFollows(t *testing.T) {
 func TestSweeperFollowsABusyLedgerBetweenItsChecks(t *testing.T) {
 	b := newLedger(t)
 	b.checkpoint()
-	s := b.sweeping(verify.SweepOptions{Every: time.Hour})
+	s := b.sweeping(integrity.SweepOptions{Every: time.Hour})
 	b.await("the first check and round are over", func() bool { return !s.State().Whole.IsZero() })
 	checked := s.State().At
 
@@ -87,16 +87,16 @@ func TestSweeperTakesTurnsWhenItIsLate(t *testing.T) {
 	const chunk = 10
 	steps := int64(b.ledger.Head().Size+chunk-1) / chunk
 
-	var s *verify.Sweeper
+	var s *integrity.Sweeper
 	var checks, checksInFirstRound atomic.Int64
-	countCheck := func(map[uint64]bool) (verify.CountsReading, error) {
+	countCheck := func(map[uint64]bool) (integrity.CountsReading, error) {
 		if s.State().Whole.IsZero() {
 			checksInFirstRound.Add(1)
 		}
 		checks.Add(1)
-		return verify.CountsReading{}, nil
+		return integrity.CountsReading{}, nil
 	}
-	s = verify.NewSweeper(b.ledger, b.db, verify.SweepOptions{Every: time.Nanosecond, Chunk: chunk, Counts: countCheck})
+	s = integrity.NewSweeper(b.ledger, b.db, integrity.SweepOptions{Every: time.Nanosecond, Chunk: chunk, Counts: countCheck})
 	b.runSweeper(s)
 
 	b.await("there were twice as many checks as a round has steps", func() bool { return checks.Load() >= 2*steps })
@@ -143,7 +143,7 @@ func TestSweeperFinds(t *testing.T) {
 				}
 			}
 
-			s := b.sweeping(verify.SweepOptions{Every: 20 * time.Millisecond})
+			s := b.sweeping(integrity.SweepOptions{Every: 20 * time.Millisecond})
 			b.await("all is read twice", func() bool { return !s.State().Whole.IsZero() })
 			raw, err := sql.Open("sqlite3", b.path("x.db")+"?_busy_timeout=300000")
 			if err != nil {
@@ -180,15 +180,15 @@ func TestSweeperNamesWhatAnotherNoticed(t *testing.T) {
 			b.fill(50)
 			b.checkpoint()
 
-			options := verify.SweepOptions{Every: 20 * time.Millisecond}
-			var s *verify.Sweeper
+			options := integrity.SweepOptions{Every: 20 * time.Millisecond}
+			var s *integrity.Sweeper
 			if when == "after it" {
 				s = b.sweeping(options)
 				b.await("all is read twice", func() bool { return !s.State().Whole.IsZero() })
 			}
 
 			b.ledger.Halt(fmt.Errorf("%w: the tree differs", audit.ErrTampered))
-			if a := verify.NewSweeper(b.ledger, b.db, options).State().Alarms; len(a) != 1 || a[0].Promise != "P9" || !a[0].Closed {
+			if a := integrity.NewSweeper(b.ledger, b.db, options).State().Alarms; len(a) != 1 || a[0].Promise != "P9" || !a[0].Closed {
 				t.Errorf("alarms before the entry is known: %+v", a)
 			}
 
@@ -226,7 +226,7 @@ func TestSweeperWaits(t *testing.T) {
 	}
 
 	b.ahead.Store(int64(10 * time.Minute)) // the clock, which is the ledger's
-	s := b.sweeping(verify.SweepOptions{Every: 20 * time.Millisecond})
+	s := b.sweeping(integrity.SweepOptions{Every: 20 * time.Millisecond})
 	count := func(promise string) (n int) {
 		for _, a := range s.State().Alarms {
 			if a.Promise == promise {
@@ -271,7 +271,7 @@ func BenchmarkSweep(b *testing.B) {
 	b.ResetTimer()
 	before := cpuTime(b)
 	for range b.N {
-		if err := verify.NewSweeper(l.ledger, l.db, verify.SweepOptions{}).RunRound(context.Background()); err != nil {
+		if err := integrity.NewSweeper(l.ledger, l.db, integrity.SweepOptions{}).RunRound(context.Background()); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -307,7 +307,7 @@ func TestSweeperFindsAnEarlyTruncation(t *testing.T) {
 			b := newLedger(t)
 			b.fill(800)
 			b.checkpoint()
-			s := verify.NewSweeper(b.ledger, b.db, verify.SweepOptions{Every: time.Hour, Chunk: 10_000})
+			s := integrity.NewSweeper(b.ledger, b.db, integrity.SweepOptions{Every: time.Hour, Chunk: 10_000})
 			if c.trim {
 				must(0, b.journal.Trim(1280, func([]byte) error { return nil }))
 				if b.journal.Trimmed(b.path("journal")) == nil {
@@ -339,9 +339,11 @@ func TestSweeperKeepsWitnesses(t *testing.T) {
 			b.checkpoint()
 
 			var looks atomic.Int64
-			s := b.sweeping(verify.SweepOptions{Every: 20 * time.Millisecond, Counts: func(map[uint64]bool) (verify.CountsReading, error) {
+			s := b.sweeping(integrity.SweepOptions{Every: 20 * time.Millisecond, Counts: func(
+				map[uint64]bool,
+			) (integrity.CountsReading, error) {
 				looks.Add(1)
-				return verify.CountsReading{}, nil
+				return integrity.CountsReading{}, nil
 			}})
 			b.await("three looks", func() bool { return looks.Load() > 3 })
 			b.fill(20)
@@ -383,14 +385,14 @@ func TestSweeperCounts(t *testing.T) {
 
 	now := time.Now()
 	at := func(hours int) time.Time { return now.Add(time.Duration(hours) * time.Hour) }
-	var reading atomic.Pointer[verify.SignatureCount]
+	var reading atomic.Pointer[integrity.SignatureCount]
 	var asked atomic.Int64
-	s := b.sweeping(verify.SweepOptions{Every: 20 * time.Millisecond, Counts: func(map[uint64]bool) (verify.CountsReading, error) {
+	s := b.sweeping(integrity.SweepOptions{Every: 20 * time.Millisecond, Counts: func(map[uint64]bool) (integrity.CountsReading, error) {
 		asked.Add(1)
 		if r := reading.Load(); r != nil {
-			return verify.CountsReading{Counts: []verify.SignatureCount{*r}, Witness: witness{}}, nil
+			return integrity.CountsReading{Counts: []integrity.SignatureCount{*r}, Witness: witness{}}, nil
 		}
-		return verify.CountsReading{}, errors.New("line 7: no counts")
+		return integrity.CountsReading{}, errors.New("line 7: no counts")
 	}})
 
 	surplus := func() (out []string) {
@@ -403,7 +405,7 @@ func TestSweeperCounts(t *testing.T) {
 	}
 
 	read := func(count uint64, from, to int) {
-		reading.Store(&verify.SignatureCount{Token: "T1", Key: intent(0).Key, Count: count, From: at(from), To: at(to)})
+		reading.Store(&integrity.SignatureCount{Token: "T1", Key: intent(0).Key, Count: count, From: at(from), To: at(to)})
 		before := asked.Load()
 		b.await("two looks", func() bool { return asked.Load() > before+2 }) // the first of them has been compared
 	}

@@ -9,19 +9,19 @@ import (
 	"testing"
 	"time"
 
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 )
 
 // failingQuery lets one query of a database fail, and counts how often it has.
 type failingQuery struct {
-	database verify.Snapshotter
-	replace  func(*verify.Source, *failingQuery)
+	database integrity.Snapshotter
+	replace  func(*integrity.Source, *failingQuery)
 	fixed    atomic.Bool
 	failures atomic.Int64
 }
 
-func (q *failingQuery) Snapshot(ctx context.Context, fn func(verify.Source) error) error {
-	return q.database.Snapshot(ctx, func(src verify.Source) error {
+func (q *failingQuery) Snapshot(ctx context.Context, fn func(integrity.Source) error) error {
+	return q.database.Snapshot(ctx, func(src integrity.Source) error {
 		if !q.fixed.Load() {
 			q.replace(&src, q)
 		}
@@ -36,7 +36,7 @@ func (q *failingQuery) fail() error {
 
 // failingBeyond fails in a query that only the round makes.
 type failingBeyond struct {
-	verify.LedgerReader
+	integrity.LedgerReader
 	query *failingQuery
 }
 
@@ -46,17 +46,17 @@ func (r failingBeyond) Beyond(context.Context, uint64) (int, string, error) {
 
 // failingIssuers fails in a query that every step makes.
 type failingIssuers struct {
-	verify.CertificateReader
+	integrity.CertificateReader
 	query *failingQuery
 }
 
-func (r failingIssuers) IssuerRows(context.Context, func(verify.IssuerRow) error) error {
+func (r failingIssuers) IssuerRows(context.Context, func(integrity.IssuerRow) error) error {
 	return r.query.fail()
 }
 
 // failingCheckpoint fails in a query that a pass makes in its last step, after the entries.
 type failingCheckpoint struct {
-	verify.RangeReader
+	integrity.RangeReader
 	query *failingQuery
 }
 
@@ -66,18 +66,18 @@ func (r failingCheckpoint) LastCheckpoint(context.Context) (string, error) {
 
 // failingPolicies fails in a query that the front makes at the head.
 type failingPolicies struct {
-	verify.ApprovalReader
+	integrity.ApprovalReader
 	query *failingQuery
 }
 
-func (r failingPolicies) PolicyRows(context.Context, func(verify.PolicyRow) error) error {
+func (r failingPolicies) PolicyRows(context.Context, func(integrity.PolicyRow) error) error {
 	return r.query.fail()
 }
 
 // failingCRLs fails in a query of the periodic check. It spares the round, which makes the same query after Beyond.
 type failingCRLs struct {
-	verify.LedgerReader
-	verify.RevocationReader
+	integrity.LedgerReader
+	integrity.RevocationReader
 	query   *failingQuery
 	inRound bool
 }
@@ -87,7 +87,7 @@ func (r *failingCRLs) Beyond(ctx context.Context, size uint64) (int, string, err
 	return r.LedgerReader.Beyond(ctx, size)
 }
 
-func (r *failingCRLs) CRLRows(ctx context.Context, fn func(verify.CRLRow) error) error {
+func (r *failingCRLs) CRLRows(ctx context.Context, fn func(integrity.CRLRow) error) error {
 	if r.inRound {
 		return r.RevocationReader.CRLRows(ctx, fn)
 	}
@@ -96,12 +96,12 @@ func (r *failingCRLs) CRLRows(ctx context.Context, fn func(verify.CRLRow) error)
 
 // A job of the sweeper that keeps failing raises an alarm even if the others can read. The alarm ends when the problem does.
 func TestSweeperReportsAJobThatCannotRead(t *testing.T) {
-	for name, replace := range map[string]func(*verify.Source, *failingQuery){
-		"the last step": func(src *verify.Source, q *failingQuery) { src.Ranges = failingCheckpoint{src.Ranges, q} },
-		"every step":    func(src *verify.Source, q *failingQuery) { src.Certificates = failingIssuers{src.Certificates, q} },
-		"the policies":  func(src *verify.Source, q *failingQuery) { src.Approvals = failingPolicies{src.Approvals, q} },
-		"the rows":      func(src *verify.Source, q *failingQuery) { src.Ledger = failingBeyond{src.Ledger, q} },
-		"the check": func(src *verify.Source, q *failingQuery) {
+	for name, replace := range map[string]func(*integrity.Source, *failingQuery){
+		"the last step": func(src *integrity.Source, q *failingQuery) { src.Ranges = failingCheckpoint{src.Ranges, q} },
+		"every step":    func(src *integrity.Source, q *failingQuery) { src.Certificates = failingIssuers{src.Certificates, q} },
+		"the policies":  func(src *integrity.Source, q *failingQuery) { src.Approvals = failingPolicies{src.Approvals, q} },
+		"the rows":      func(src *integrity.Source, q *failingQuery) { src.Ledger = failingBeyond{src.Ledger, q} },
+		"the check": func(src *integrity.Source, q *failingQuery) {
 			failing := &failingCRLs{LedgerReader: src.Ledger, RevocationReader: src.Revocations, query: q}
 			src.Ledger, src.Revocations = failing, failing
 		},
@@ -113,10 +113,10 @@ func TestSweeperReportsAJobThatCannotRead(t *testing.T) {
 			b.fill(5)
 			b.checkpoint()
 			query := &failingQuery{database: b.db, replace: replace}
-			options := verify.SweepOptions{Every: 20 * time.Millisecond, Chunk: 4} // a pass takes several steps
-			s := b.runSweeper(verify.NewSweeper(b.ledger, query, options))
+			options := integrity.SweepOptions{Every: 20 * time.Millisecond, Chunk: 4} // a pass takes several steps
+			s := b.runSweeper(integrity.NewSweeper(b.ledger, query, options))
 			alarmed := func() bool {
-				return slices.ContainsFunc(s.State().Alarms, func(a verify.Alarm) bool { return a.Promise == "sweep" })
+				return slices.ContainsFunc(s.State().Alarms, func(a integrity.Alarm) bool { return a.Promise == "sweep" })
 			}
 			awaitFailures := func() {
 				enough := query.failures.Load() + 4
@@ -140,8 +140,8 @@ func TestSweeperReportsAJobThatCannotRead(t *testing.T) {
 	}
 }
 
-func reportsLateRound(s *verify.Sweeper) bool {
-	return slices.ContainsFunc(s.State().Alarms, func(a verify.Alarm) bool { return strings.Contains(a.What, "overdue") })
+func reportsLateRound(s *integrity.Sweeper) bool {
+	return slices.ContainsFunc(s.State().Alarms, func(a integrity.Alarm) bool { return strings.Contains(a.What, "overdue") })
 }
 
 // A round that does not end raises an alarm, also if no job has been unable to read for long. The end of a round clears it.
@@ -149,9 +149,9 @@ func TestSweeperReportsALateRound(t *testing.T) {
 	b := newLedger(t)
 	b.fill(5)
 	b.checkpoint()
-	failAtTheEnd := func(src *verify.Source, q *failingQuery) { src.Ledger = failingBeyond{src.Ledger, q} }
+	failAtTheEnd := func(src *integrity.Source, q *failingQuery) { src.Ledger = failingBeyond{src.Ledger, q} }
 	query := &failingQuery{database: b.db, replace: failAtTheEnd}
-	s := b.runSweeper(verify.NewSweeper(b.ledger, query, verify.SweepOptions{Every: 20 * time.Millisecond, Round: time.Minute}))
+	s := b.runSweeper(integrity.NewSweeper(b.ledger, query, integrity.SweepOptions{Every: 20 * time.Millisecond, Round: time.Minute}))
 
 	b.await("a round has failed", func() bool { return query.failures.Load() > 0 })
 	b.ahead.Store(int64(3 * time.Minute))
@@ -170,7 +170,7 @@ type busyDatabase struct {
 	busy  atomic.Bool
 }
 
-func (d *busyDatabase) Snapshot(ctx context.Context, fn func(verify.Source) error) error {
+func (d *busyDatabase) Snapshot(ctx context.Context, fn func(integrity.Source) error) error {
 	if d.busy.Load() {
 		d.bench.fill(2)
 	}
@@ -182,8 +182,8 @@ func TestSweeperReportsALateRoundWithinACheck(t *testing.T) {
 	b := newLedger(t)
 	b.checkpoint()
 	database := &busyDatabase{bench: b}
-	options := verify.SweepOptions{Every: 20 * time.Millisecond, Chunk: 1, Round: time.Minute}
-	s := b.runSweeper(verify.NewSweeper(b.ledger, database, options))
+	options := integrity.SweepOptions{Every: 20 * time.Millisecond, Chunk: 1, Round: time.Minute}
+	s := b.runSweeper(integrity.NewSweeper(b.ledger, database, options))
 	b.await("the front has been at the head", func() bool { return !s.State().At.IsZero() })
 
 	behind := b.ledger.Head().Size + 5

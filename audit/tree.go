@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/mod/sumdb/tlog"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 )
 
 // TileWidth is the number of hashes in a full tile (C2SP tlog-tiles, height 8).
@@ -83,11 +83,11 @@ func (e *Edge) add(level int, h tlog.Hash) []Tile {
 }
 
 // Root returns the tree hash of RFC 6962 §2.1.
-func (h Head) Root() tlog.Hash { return base.Tree(h).Root() }
+func (h Head) Root() tlog.Hash { return logformat.Tree(h).Root() }
 
 // appendRange adds a leaf to the compact range of n leaves.
 func appendRange(rng []tlog.Hash, n uint64, h tlog.Hash) []tlog.Hash {
-	tree := base.Tree{Size: n, Range: rng}
+	tree := logformat.Tree{Size: n, Range: rng}
 	tree.Add(h)
 	return tree.Range
 }

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/mod/sumdb/tlog"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/internal/plaintext"
 )
 
@@ -218,7 +218,7 @@ func (u Uses) Record(position int) []byte {
 func (u Uses) hashes() []tlog.Hash {
 	hs := make([]tlog.Hash, len(u.List))
 	for i := range hs {
-		hs[i] = base.BatchItemHash(u.Record(i))
+		hs[i] = logformat.BatchItemHash(u.Record(i))
 	}
 	return hs
 }

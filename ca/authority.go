@@ -10,7 +10,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/audit"
-	"chancery/ca/keyless"
+	"chancery/ca/lostissuer"
 	"chancery/hsmstore"
 	"chancery/internal/gate"
 )
@@ -49,7 +49,7 @@ type Config struct {
 	// this database, so they are revoked by presenting the certificate itself.
 	Predecessor string
 	// Keyless are the CAs that such a restore could not bring back. Their last CRLs are still served.
-	Keyless keyless.Issuers
+	Keyless lostissuer.Issuers
 
 	// HasAccount reports whether a key belongs to an ACME account, and so must get no certificate (RFC 8555 §11.1). It may be
 	// nil.

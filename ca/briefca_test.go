@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/ca"
 	"chancery/internal/certfile"
 	"chancery/test/kit/catest"
@@ -28,7 +28,7 @@ func TestBriefCAs(t *testing.T) {
 			ca.Request{CSR: csr(name), Requester: "login:k8s/spire/spire/server", EndsBy: h.Now().Add(30 * 24 * time.Hour)})
 	}
 	issued := must(h.Authority.Issue(t.Context(), must(brief("SPIRE")), ca.RowChanges{}))
-	if !verify.IsBriefCA(must(certfile.Parse(issued.DER))) || must(issued.OfCA()) {
+	if !integrity.IsBriefCA(must(certfile.Parse(issued.DER))) || must(issued.OfCA()) {
 		t.Error("it is taken for a CA that needs a vote")
 	}
 	issued.Requester = "ceremony"
@@ -39,7 +39,7 @@ func TestBriefCAs(t *testing.T) {
 	r := meshRequest(csr("Plant CA"))
 	prepared := must(h.Authority.Hierarchy.PrepareSubordinate(t.Context(), grantOf(r.Act()), r))
 	voted := must(h.Authority.Issue(t.Context(), prepared, ca.RowChanges{}))
-	if verify.IsBriefCA(must(certfile.Parse(voted.DER))) {
+	if integrity.IsBriefCA(must(certfile.Parse(voted.DER))) {
 		t.Error("a CA without limits needs no vote")
 	}
 	_, err := brief("plant ca")

@@ -9,7 +9,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/ca"
-	"chancery/ca/drill"
+	"chancery/ca/firedrill"
 	"chancery/ca/revocation"
 	"chancery/internal/refusal"
 	"chancery/test/kit/csrtest"
@@ -60,7 +60,7 @@ func TestRevokeChosen(t *testing.T) {
 		t.Errorf("the list is %+v, want 3 that begin with issuing/%s", l, all[2].Serial)
 	}
 
-	report := must(a.Drills.KeepReport(t.Context(), &drill.Report{Issuer: "issuing"}, ""))
+	report := must(a.Drills.KeepReport(t.Context(), &firedrill.Report{Issuer: "issuing"}, ""))
 	type parameters = admin.RevokeManyParameters
 	for what, tc := range map[string]struct {
 		change func(*parameters)

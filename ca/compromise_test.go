@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/ca"
 	"chancery/ca/revocation"
 	"chancery/internal/crlentry"
@@ -277,7 +277,7 @@ func TestAttack_CompromiseIsChangedInTheDatabase(t *testing.T) {
 	for column, by := range map[string]int{"compromised_at": 60, "listed_until": -60} {
 		must(db.ExecContext(t.Context(), fmt.Sprintf("UPDATE revocation SET %[1]s = %[1]s + ?", column), by))
 		journal := must(os.Open(filepath.Join(h.Dir, "ledger.journal")))
-		_, err := verify.Ledger(t.Context(), h.DB.VerifySource(), journal)
+		_, err := integrity.Ledger(t.Context(), h.DB.VerifySource(), journal)
 		journal.Close()
 		expect.Error(t, "verifying with another "+column, err, "does not match")
 		must(db.ExecContext(t.Context(), fmt.Sprintf("UPDATE revocation SET %[1]s = %[1]s - ?", column), by))

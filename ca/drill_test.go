@@ -12,7 +12,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certsearch"
-	"chancery/ca/drill"
+	"chancery/ca/firedrill"
 	"chancery/ca/revocation"
 	"chancery/internal/refusal"
 	"chancery/test/kit/catest"
@@ -86,17 +86,17 @@ func TestDrill(t *testing.T) {
 		t.Errorf("no certificate is refused, want at least one: %+v", toll.Rules)
 	}
 	expect.Equal(t, "the number of replaced certificates", toll.Replaced, 0)
-	at := slices.IndexFunc(toll.Cases, func(c drill.TollOfCase) bool { return c.Serial == blocked.Serial })
+	at := slices.IndexFunc(toll.Cases, func(c firedrill.TollOfCase) bool { return c.Serial == blocked.Serial })
 	if at < 0 || toll.Cases[at].Rule != "csr.subjectPublicKeyInfo" || !strings.Contains(toll.Cases[at].Why, "found in a repository") {
 		t.Errorf("the blocked key is not listed: %+v", toll.Rules)
 	}
-	if !slices.ContainsFunc(toll.People, func(c drill.TollCount) bool { return c.What == "machine:build" && c.Certificates == 20 }) {
+	if !slices.ContainsFunc(toll.People, func(c firedrill.TollCount) bool { return c.What == "machine:build" && c.Certificates == 20 }) {
 		t.Errorf("the people are %+v, want machine:build with 20 certificates", toll.People)
 	}
 
-	r, err := h.Authority.Drills.KeepReport(t.Context(), &drill.Report{
+	r, err := h.Authority.Drills.KeepReport(t.Context(), &firedrill.Report{
 		Issuer: "limited", Successor: "limited-2", Rehearsal: true, By: "officer:ada", Toll: *toll,
-		Pace: drill.PaceOf(toll.Certificates, 50),
+		Pace: firedrill.PaceOf(toll.Certificates, 50),
 	}, "")
 	if err != nil {
 		t.Fatal(err)
@@ -112,7 +112,7 @@ func TestDrill(t *testing.T) {
 	if sum, _ := leaf.Hash(audit.TagArtefact); sum != sha256.Sum256(kept.Body) {
 		t.Error("the ledger has another hash than the report that is kept")
 	}
-	d := must(drill.ReadReport(kept))
+	d := must(firedrill.ReadReport(kept))
 	expect.Equal(t, "the report's number of certificates", d.Toll.Certificates, toll.Certificates)
 	if d.Pace.Signing < 3 {
 		t.Errorf("the report's pace is %+v, want at least 3 for signing", d.Pace)
@@ -127,7 +127,7 @@ func TestPace(t *testing.T) {
 		rate         float64
 		waves, sign  int
 	}{{200, 50, 1, 4}, {100_000, 10, 6, 10_000}, {100_000, 0, 1, 0}} {
-		if p := drill.PaceOf(c.certificates, c.rate); p.Waves != c.waves || p.Signing != c.sign {
+		if p := firedrill.PaceOf(c.certificates, c.rate); p.Waves != c.waves || p.Signing != c.sign {
 			t.Errorf("%d at %g a second: %+v", c.certificates, c.rate, p)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 
 	"chancery/ca"
 	"chancery/ca/certprofile"
-	"chancery/ca/drill"
+	"chancery/ca/firedrill"
 	"chancery/dbstore/certificates"
 	"chancery/test/kit/await"
 	"chancery/test/kit/csrtest"
@@ -105,7 +105,7 @@ func TestReportsDiffer(t *testing.T) {
 	a := h.Another(t, "limited", func() time.Time { return now }, h.DB.CA())
 	keep := func() *ca.ReportRecord {
 		return must(a.Drills.KeepReport(t.Context(),
-			&drill.Report{Issuer: "issuing", Successor: "issuing-2", Rehearsal: true, By: "officer:ada"}, ""))
+			&firedrill.Report{Issuer: "issuing", Successor: "issuing-2", Rehearsal: true, By: "officer:ada"}, ""))
 	}
 	if bytes.Equal(keep().Body, keep().Body) {
 		t.Error("two reports are the same")

@@ -102,13 +102,13 @@ func (r ArchiveReader) segment(ctx context.Context, clauses string, args ...any)
 	return found[0], nil
 }
 
-// SegmentAt implements [verify.ArchiveReader].
+// SegmentAt implements [integrity.ArchiveReader].
 func (r ArchiveReader) SegmentAt(ctx context.Context, index uint64) (archive.Segment, error) {
 	return r.segment(ctx, "WHERE s.begins = (SELECT max(begins) FROM archive_stretch WHERE begins <= ?) AND s.ends > ?",
 		int64(index), int64(index))
 }
 
-// Newest implements [verify.ArchiveReader].
+// Newest implements [integrity.ArchiveReader].
 func (r ArchiveReader) Newest(ctx context.Context) (archive.Segment, error) {
 	return r.segment(ctx, "ORDER BY s.begins DESC")
 }
@@ -127,7 +127,7 @@ func (r ArchiveReader) Unfinished(ctx context.Context) ([]archive.Segment, error
 	return r.Matching(ctx, "WHERE s.cleared = 0 OR s.place <> 2 ORDER BY s.begins LIMIT 100") // 2: archive.InArchive, as in the index
 }
 
-// Contents implements [verify.ArchiveReader].
+// Contents implements [integrity.ArchiveReader].
 func (r ArchiveReader) Contents(ctx context.Context, s archive.Record) (*archive.Contents, error) {
 	return r.db.Archive().Read(ctx, s)
 }

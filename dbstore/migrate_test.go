@@ -15,7 +15,7 @@ import (
 
 	"chancery/acme"
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/ca"
 	"chancery/ca/certsearch"
 	"chancery/dbstore/tables"
@@ -262,7 +262,7 @@ func TestMigrateLastingRevocations(t *testing.T) {
 
 	for years, want := range map[int][]byte{-1: {1, 2}, 9: {1}, 11: nil} {
 		var serials []byte
-		err := s.CA().ListedRevocations(t.Context(), 20, time.Unix(1000, 0).AddDate(years, 0, 0), func(r verify.RevocationRow) error {
+		err := s.CA().ListedRevocations(t.Context(), 20, time.Unix(1000, 0).AddDate(years, 0, 0), func(r integrity.RevocationRow) error {
 			serials = append(serials, r.Serial...)
 			return nil
 		})

@@ -15,7 +15,7 @@ import (
 	"chancery/dbstore/serviceaccounts"
 	"chancery/dbstore/tables"
 	"chancery/dbstore/users"
-	"chancery/ops/recovery"
+	"chancery/ops/replay"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/readydb"
 )
@@ -120,7 +120,7 @@ func TestEveryRowChangeHasAWriter(t *testing.T) {
 	}
 	defer s.Close()
 
-	for _, kind := range recovery.NewTable(features.All()).Kinds() {
+	for _, kind := range replay.NewTable(features.All()).Kinds() {
 		for _, p := range kind.Rows {
 			if !dbstore.ForTest(s.Store).Stores(p) {
 				t.Errorf("no noun in package tables has a writer for %T", p)

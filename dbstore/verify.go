@@ -8,7 +8,7 @@ import (
 	"chancery/audit"
 )
 
-// StoredLeaves implements [verify.LedgerReader].
+// StoredLeaves implements [integrity.LedgerReader].
 func (s LedgerReader) StoredLeaves(ctx context.Context, from, to uint64, fn func(audit.StoredLeaf) error) error {
 	return s.db.Each(ctx, func(r *sql.Rows) error {
 		var l audit.StoredLeaf
@@ -26,7 +26,7 @@ func (s LedgerReader) StoredLeaves(ctx context.Context, from, to uint64, fn func
 	}, "SELECT idx, kind, closes, leaf FROM ledger_leaf WHERE idx >= ? AND idx < ? ORDER BY idx", int64(from), int64(to))
 }
 
-// OpenRows implements [verify.LedgerReader].
+// OpenRows implements [integrity.LedgerReader].
 func (s LedgerReader) OpenRows(ctx context.Context, fn func(uint64, string) error) error {
 	return s.db.Each(ctx, func(r *sql.Rows) error {
 		var index int64
@@ -38,7 +38,7 @@ func (s LedgerReader) OpenRows(ctx context.Context, fn func(uint64, string) erro
 	}, "SELECT idx, node FROM ledger_open ORDER BY idx")
 }
 
-// Checkpoints implements [verify.LedgerReader]. After an error for which [archive.IsLost] is true, fn has had all other checkpoints.
+// Checkpoints implements [integrity.LedgerReader]. After an error for which [archive.IsLost] is true, fn has had all other checkpoints.
 func (s LedgerReader) Checkpoints(ctx context.Context, fn func(size uint64, body, note string) error) error {
 	archived, lost, err := s.db.Segments().EachCheckpoint(ctx, fn)
 	if err != nil {
@@ -60,7 +60,7 @@ func (s LedgerReader) eachCheckpoint(ctx context.Context, fn func(size uint64, b
 	}, query, args...)
 }
 
-// CheckpointsBetween implements [verify.RangeReader].
+// CheckpointsBetween implements [integrity.RangeReader].
 func (s LedgerReader) CheckpointsBetween(ctx context.Context, from, to uint64, fn func(size uint64, body, note string) error) error {
 	return s.eachCheckpoint(ctx, fn, "SELECT size, body, note FROM ledger_checkpoint WHERE size >= ? AND size <= ? ORDER BY size",
 		int64(from), int64(to))

@@ -12,7 +12,7 @@ import (
 	"github.com/miekg/pkcs11"
 
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/hsmstore"
 	"chancery/hsmstore/batching"
 	"chancery/hsmstore/journal"
@@ -141,13 +141,13 @@ func TestEncryptionBatches(t *testing.T) {
 	await.Until(t, "each message is sent alone", func() bool { return requests() >= n })
 	f.ctl["m1"].SetLatency(0)
 
-	tally, err := verify.ReadTally(t.Context(), f.DB, f.DB.Size())
+	tally, err := integrity.ReadTally(t.Context(), f.DB, f.DB.Size())
 	must(err)
 	keys := f.DB.Keys()
 	id := keys[slices.IndexFunc(keys, func(r hsmstore.KeyRecord) bool { return r.Name == "orders" })].ID
 	for _, m := range f.Store.HSMs() {
-		compare := func() verify.Comparison {
-			count := verify.SignatureCount{Token: m.Serial, Key: k.SPKIHash(), Count: f.ctl[m.Name].Signatures(id[:]), To: time.Now()}
+		compare := func() integrity.Comparison {
+			count := integrity.SignatureCount{Token: m.Serial, Key: k.SPKIHash(), Count: f.ctl[m.Name].Signatures(id[:]), To: time.Now()}
 			return tally.Compare(count, noJournals{}, 0)
 		}
 		await.Until(t, "late attempts have ended too", func() bool { c := compare(); return c.Count+4 >= c.Most })

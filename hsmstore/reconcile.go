@@ -66,7 +66,7 @@ const (
 
 // sweep closes the intents whose closing entry the audit log rejected at the time, as when the disk was full, and the intents of dead
 // nodes. [Store.Run] calls it every sweepInterval. It is unrelated to the sweep of pending requests in package admin, and to the sweeper of
-// package audit/verify, which verifies the log.
+// package audit/integrity, which verifies the log.
 func (dr *signingPath) sweep(ctx context.Context, age time.Duration) {
 	n, err := dr.orphanOpenIntents(ctx, "left open when the ledger could not be written; a signature may exist", age)
 	if err != nil && ctx.Err() == nil {

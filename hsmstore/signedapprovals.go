@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
+	"chancery/admin/approvalterms"
 	"chancery/admin/quorum"
 	"chancery/admin/signlimit"
-	"chancery/admin/terms"
 	"chancery/audit"
 	"chancery/hsmstore/protocol/follower"
 	"chancery/hsmstore/protocol/spentapprovals"
@@ -21,7 +21,7 @@ import (
 // approvalForSigner is a signed approval as a guarded worker and the intent get it. It is zero if none is to be sent.
 type approvalForSigner struct {
 	encoded []byte
-	name    []byte // see [terms.Use.Name]
+	name    []byte // see [approvalterms.Use.Name]
 }
 
 // checkSignedApprovals refuses a request that lacks a signed approval which its verdict demands, and makes sure that a signer would accept
@@ -49,16 +49,18 @@ func (dr *signingPath) checkSignedApprovals(
 		return signlimit.OwnKey{Name: own.name, Purpose: own.purpose}, true
 	}
 
-	evaluate := terms.Evaluation{SigningLimits: set, Clock: signlimit.ServerClock(time.Now()), Ledger: dr.ledger.ID(), OwnKeys: ownKeys}
+	evaluator := approvalterms.Evaluator{
+		SigningLimits: set, Clock: signlimit.ServerClock(time.Now()), Ledger: dr.ledger.ID(), OwnKeys: ownKeys,
+	}
 	if req.SignedApproval != nil {
 		// the approvals service has checked that the user list's requests still count
-		evaluate.Tenure = quorum.TenureOf(req.SignedApproval.Votes.UserList.Digest())
+		evaluator.Tenure = quorum.TenureOf(req.SignedApproval.Votes.UserList.Digest())
 	}
 
 	// A request with a signed approval has one message, and so at most one use.
-	var use *terms.Use
+	var use *approvalterms.Use
 	for _, need := range v.SignedApprovals {
-		if use, err = evaluate.Check(k.name, need, req.messages()[need.Message], req.SignedApproval); err != nil {
+		if use, err = evaluator.Check(k.name, need, req.messages()[need.Message], req.SignedApproval); err != nil {
 			return none, refusalOfSignedApproval(req.Op, err)
 		}
 	}
@@ -104,7 +106,7 @@ func (dr *signingPath) proveToSigner(ctx context.Context, k *Key) error {
 
 // readySignedApproval encodes the signed approval of a request, unless the signer would refuse it for what it has read in the audit log.
 func (dr *signingPath) readySignedApproval(
-	ctx context.Context, req SignRequest, use terms.Use, intent uint64,
+	ctx context.Context, req SignRequest, use approvalterms.Use, intent uint64,
 ) (none approvalForSigner, err error) {
 	shownFor := spentapprovals.Use{Intent: intent, IsSignature: opKinds[req.Op].Form() == signlimit.OfSignature}
 	if dr.checkAtSigner(req.SignedApproval, use, shownFor) != nil {
@@ -125,7 +127,7 @@ func (dr *signingPath) readySignedApproval(
 }
 
 // checkAtSigner makes those checks of a guarded worker that depend on the signer's files.
-func (dr *signingPath) checkAtSigner(w *terms.SignedApproval, use terms.Use, shownFor spentapprovals.Use) error {
+func (dr *signingPath) checkAtSigner(w *approvalterms.SignedApproval, use approvalterms.Use, shownFor spentapprovals.Use) error {
 	if err := dr.signersRecords().CheckUnspent(use); err != nil {
 		return err
 	}
@@ -133,7 +135,7 @@ func (dr *signingPath) checkAtSigner(w *terms.SignedApproval, use terms.Use, sho
 		return err
 	}
 
-	signers, _, err := follower.Evaluation(dr.cluster.approvals.Signer.Folder, nil, signlimit.Clock{})
+	signers, _, err := follower.Evaluator(dr.cluster.approvals.Signer.Folder, nil, signlimit.Clock{})
 	if err != nil {
 		return err
 	}
@@ -143,7 +145,7 @@ func (dr *signingPath) checkAtSigner(w *terms.SignedApproval, use terms.Use, sho
 
 // signedApprovalOfGrant finds the signed approval of a request that brings a new CA, by the hash of its grant. It returns nil if there is
 // none. Such a request changes the signing limits, so it is among the resolutions.
-func (dr *signingPath) signedApprovalOfGrant(ctx context.Context, grant [32]byte) (*terms.SignedApproval, error) {
+func (dr *signingPath) signedApprovalOfGrant(ctx context.Context, grant [32]byte) (*approvalterms.SignedApproval, error) {
 	resolutions, err := dr.cluster.approvals.AllResolutions(ctx)
 	if err != nil {
 		return nil, err
@@ -151,7 +153,7 @@ func (dr *signingPath) signedApprovalOfGrant(ctx context.Context, grant [32]byte
 
 	for _, r := range resolutions {
 		if r.SignedApproval.Grant() == grant {
-			return &terms.SignedApproval{Votes: r.SignedApproval, Parameters: r.Parameters}, nil
+			return &approvalterms.SignedApproval{Votes: r.SignedApproval, Parameters: r.Parameters}, nil
 		}
 	}
 	return nil, nil
@@ -159,7 +161,7 @@ func (dr *signingPath) signedApprovalOfGrant(ctx context.Context, grant [32]byte
 
 // ClaimedTime returns the time of signing in the message on which the signer has spent the signed approval of a signature. A signature that
 // has failed can be tried again only with the same bytes, and so with that time. The time is zero if any time will do, or if w is nil.
-func (k *Key) ClaimedTime(w *terms.SignedApproval) (time.Time, error) {
+func (k *Key) ClaimedTime(w *approvalterms.SignedApproval) (time.Time, error) {
 	if w == nil || !k.signingPath.cluster.approvals.Signer.IsRemote() {
 		return time.Time{}, nil
 	}

@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"chancery/admin/approvalterms"
 	"chancery/admin/quorum"
 	"chancery/admin/signlimit"
-	"chancery/admin/terms"
 	"chancery/audit"
 	"chancery/hsmstore/protocol/rates"
 	"chancery/hsmstore/protocol/statelog"
@@ -183,7 +183,7 @@ func (c *signingLimits) addFirst(ctx context.Context) error {
 
 // add verifies a resolution as a signer does, because the database is not trusted to decide.
 func (c *signingLimits) add(r quorum.Resolution) error {
-	if !terms.In(r.Parameters) {
+	if !approvalterms.In(r.Parameters) {
 		return nil
 	}
 
@@ -191,7 +191,7 @@ func (c *signingLimits) add(r quorum.Resolution) error {
 	if err != nil {
 		return err
 	}
-	t, err := terms.Of(p.Action, r.Parameters)
+	t, err := approvalterms.Of(p.Action, r.Parameters)
 	if err != nil {
 		return err
 	}

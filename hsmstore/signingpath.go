@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery/admin/terms"
+	"chancery/admin/approvalterms"
 	"chancery/audit"
 	"chancery/audit/cosign"
 	"chancery/hsmstore/protocol"
@@ -80,7 +80,7 @@ type SignRequest struct {
 	Contents [][]byte
 	// SignedApproval is the approval of Message. Under signing limits, the certificate of a CA needs an approval, and so does everything
 	// that a policy has approved.
-	SignedApproval *terms.SignedApproval
+	SignedApproval *approvalterms.SignedApproval
 
 	batch      [][]byte     // set by BeginBatch and BeginUses, in place of Message
 	uses       audit.Uses   // set by BeginUses

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/approvalterms"
 	"chancery/admin/quorum"
-	"chancery/admin/terms"
 	"chancery/audit"
 	"chancery/signing"
 	"chancery/signing/release"
@@ -244,7 +244,7 @@ func TestCheckUploadRefusesApprovedFileThatIsNoSignablePackage(t *testing.T) {
 
 func TestCheckReleaseTermsRefuses(t *testing.T) {
 	r := newReleaser(t)
-	other := terms.Terms{Signatures: &terms.Signatures{}}
+	other := approvalterms.Terms{Signatures: &approvalterms.Signatures{}}
 	expect.Error(t, "terms of other files", signing.CheckReleaseTerms("release", r.request.List, other), "for other signatures")
 
 	r.usePackage()

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"chancery/admin"
-	"chancery/admin/terms"
+	"chancery/admin/approvalterms"
 	"chancery/audit"
 	"chancery/formats"
 	"chancery/formats/cms"
@@ -21,7 +21,7 @@ import (
 
 // leaves has the messages of some statements, in their order. A statement that is listed twice is signed once.
 type leaves struct {
-	tree    terms.Tree
+	tree    approvalterms.Tree
 	indexes map[[32]byte][]int64 // by the identity of the statement
 }
 
@@ -93,13 +93,13 @@ func messagesOf(s formats.Statement) ([][]byte, error) {
 }
 
 // termsFor returns the terms of a request that has these messages signed by a key.
-func (l *leaves) termsFor(key string) (terms.Terms, error) {
+func (l *leaves) termsFor(key string) (approvalterms.Terms, error) {
 	signatures, err := l.tree.Signatures(PolicyKind + " " + key)
-	return terms.Terms{Signatures: signatures}, err
+	return approvalterms.Terms{Signatures: signatures}, err
 }
 
 // check refuses terms that approve other signatures than these.
-func (l *leaves) check(key string, t terms.Terms) error {
+func (l *leaves) check(key string, t approvalterms.Terms) error {
 	want, err := l.termsFor(key)
 	if err != nil {
 		return err
@@ -111,7 +111,7 @@ func (l *leaves) check(key string, t terms.Terms) error {
 }
 
 // signedApprovalsFor returns a request's signed approval for each message of a statement.
-func (l *leaves) signedApprovalsFor(w terms.SignedApproval, s formats.Statement) (all []*terms.SignedApproval, err error) {
+func (l *leaves) signedApprovalsFor(w approvalterms.SignedApproval, s formats.Statement) (all []*approvalterms.SignedApproval, err error) {
 	for _, index := range l.indexes[release.StatementIdentity(s)] {
 		one, err := l.tree.Prove(w, index)
 		if err != nil {
@@ -122,15 +122,15 @@ func (l *leaves) signedApprovalsFor(w terms.SignedApproval, s formats.Statement)
 	return all, nil
 }
 
-func orderTerms(_ context.Context, o Order) (terms.Terms, error) {
+func orderTerms(_ context.Context, o Order) (approvalterms.Terms, error) {
 	l, err := leavesOf(o.Statement)
 	if err != nil {
-		return terms.Terms{}, err
+		return approvalterms.Terms{}, err
 	}
 	return l.termsFor(o.Key)
 }
 
-func checkOrderTerms(o Order, t terms.Terms) error {
+func checkOrderTerms(o Order, t approvalterms.Terms) error {
 	if t.Signatures == nil {
 		return nil
 	}
@@ -143,24 +143,24 @@ func checkOrderTerms(o Order, t terms.Terms) error {
 }
 
 // releaseTerms returns none while the list is not stored, which is so when a new request is checked.
-func (s *Signer) releaseTerms(ctx context.Context, p admin.ReleaseParameters) (terms.Terms, error) {
+func (s *Signer) releaseTerms(ctx context.Context, p admin.ReleaseParameters) (approvalterms.Terms, error) {
 	list, err := s.loadList(ctx, p.List)
 	if errors.Is(err, errListGone) {
-		return terms.Terms{}, nil
+		return approvalterms.Terms{}, nil
 	}
 	if err != nil {
-		return terms.Terms{}, err
+		return approvalterms.Terms{}, err
 	}
 
 	l, err := list.leaves()
 	if err != nil {
-		return terms.Terms{}, err
+		return approvalterms.Terms{}, err
 	}
 	return l.termsFor(p.Key)
 }
 
 // CheckReleaseTerms refuses the terms of a release if they approve any other signatures than the signatures of its list.
-func CheckReleaseTerms(key string, list *release.List, t terms.Terms) error {
+func CheckReleaseTerms(key string, list *release.List, t approvalterms.Terms) error {
 	if t.Signatures == nil {
 		return nil
 	}
@@ -174,7 +174,7 @@ func CheckReleaseTerms(key string, list *release.List, t terms.Terms) error {
 
 // signedApprovalsOf returns the signed approvals for the messages of an order that has its consent. There are none unless its request has
 // terms.
-func signedApprovalsOf(o Order) ([]*terms.SignedApproval, error) {
+func signedApprovalsOf(o Order) ([]*approvalterms.SignedApproval, error) {
 	w := o.Grant.ForSigner()
 	approved := func() (*leaves, error) { return leavesOf(o.Statement) }
 	if o.Release != nil {

@@ -18,11 +18,11 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/approvalterms"
 	"chancery/admin/quorum"
-	"chancery/admin/terms"
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/ca/answer"
+	"chancery/ca/clienterror"
 	"chancery/formats"
 	"chancery/formats/registry"
 	"chancery/formats/timestamp"
@@ -37,7 +37,7 @@ import (
 var ErrNoKey = errors.New("no such signing key")
 
 // ErrInProgress means that a request with the same Idempotency-Key is in progress.
-var ErrInProgress = answer.NewError("a request with the same key is in progress", answer.Busy,
+var ErrInProgress = clienterror.NewError("a request with the same key is in progress", clienterror.Busy,
 	"a request with the same Idempotency-Key is in progress; repeat it to get its signature")
 
 // Keys finds keys of the cluster.
@@ -449,7 +449,7 @@ type plan struct {
 	op              audit.Op
 	at              time.Time
 	stamp           bool
-	signedApprovals [2]*terms.SignedApproval // for the message, and for a second text; nil: none
+	signedApprovals [2]*approvalterms.SignedApproval // for the message, and for a second text; nil: none
 }
 
 // Check reports whether an order could be signed, and whether officers must approve it first. Nothing is signed. Errors: as

@@ -9,16 +9,16 @@ import (
 	"syscall"
 
 	"chancery/audit"
-	"chancery/ca/answer"
+	"chancery/ca/clienterror"
 	"chancery/internal/refusal"
 	"chancery/signing/release"
 )
 
 // Errors from spooling an upload.
 var (
-	ErrDiskFull = answer.NewError("the disk for files is full", answer.NoRoom,
+	ErrDiskFull = clienterror.NewError("the disk for files is full", clienterror.NoRoom,
 		"there is no room for the file at the moment; nothing was signed; try again later, or use chancery-sign, which sends no files")
-	ErrCutOff = answer.NewError("the upload ended early", answer.Incomplete,
+	ErrCutOff = clienterror.NewError("the upload ended early", clienterror.Incomplete,
 		"the file upload was incomplete; nothing was signed; send it again")
 )
 
@@ -90,7 +90,7 @@ func (s *Spool) Keep(u Upload) (*Spooled, error) {
 	from := &source{Reader: io.LimitReader(u.Body, most+1)}
 	n, err := io.Copy(f.File, from)
 	switch {
-	case answer.For(from.err).Class == answer.Busy:
+	case clienterror.For(from.err).Class == clienterror.Busy:
 		err = from.err
 	case from.err != nil:
 		err = fmt.Errorf("%w: %w", ErrCutOff, from.err)

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/ca/answer"
+	"chancery/ca/clienterror"
 	"chancery/formats"
 	"chancery/formats/cms"
 	"chancery/formats/timestamp"
@@ -51,13 +51,13 @@ type AuthorityConfig struct {
 }
 
 // ErrClock means that the clock is unreliable, so nothing is stamped.
-var ErrClock = answer.NewError("the clock is unreliable", answer.Unavailable,
+var ErrClock = clienterror.NewError("the clock is unreliable", clienterror.Unavailable,
 	"the clock of the time-stamping authority is in doubt, so nothing is time-stamped; tell the operator")
 
 // ErrNoStamps means that the cluster has no key for time-stamps.
-var ErrNoStamps = answer.NewError(
+var ErrNoStamps = clienterror.NewError(
 	"there is no key for time-stamps; officers can generate one: chancery key create tsa --purpose timestamp --algorithm P-256",
-	answer.Unavailable,
+	clienterror.Unavailable,
 	"there is no key for time-stamps here (ML-DSA keys stamp only ML-DSA signatures); ask without one, or have the officers generate one")
 
 // NewAuthority returns a time-stamping authority.

@@ -7,8 +7,8 @@ import (
 	"fmt"
 
 	"chancery/admin"
+	"chancery/admin/approvalterms"
 	"chancery/admin/quorum"
-	"chancery/admin/terms"
 	"chancery/internal/refusal"
 )
 
@@ -33,7 +33,7 @@ const maxChanges = 50
 // needs no server.
 func ReadParameters(parameters []byte) (Parameters, error) {
 	var p Parameters
-	if err := json.Unmarshal(terms.Without(parameters), &p, json.RejectUnknownMembers(true)); err != nil {
+	if err := json.Unmarshal(approvalterms.Without(parameters), &p, json.RejectUnknownMembers(true)); err != nil {
 		return p, errors.New("changes must be a list of objects with kind, name and document")
 	}
 	if len(p.Changes) == 0 || len(p.Changes) > maxChanges {

@@ -9,7 +9,7 @@ import (
 	"sort"
 
 	"chancery/api/rbac"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/internal/plaintext"
 )
 
@@ -58,5 +58,5 @@ func UserListDigest(officers []Officer, quorum int) [32]byte {
 			b = append(b, v...)
 		}
 	}
-	return base.Digest("roster", b)
+	return logformat.Digest("roster", b)
 }

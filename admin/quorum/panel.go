@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"chancery/api/rbac"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/internal/plaintext"
 )
 
@@ -67,7 +67,7 @@ func (r UserList) Deciding(p *Panel) UserList {
 	return panel
 }
 
-// OfPanel implements base.Electorate.
-func (r UserList) OfPanel(users []string, need int) base.Electorate {
+// OfPanel implements logformat.Electorate.
+func (r UserList) OfPanel(users []string, need int) logformat.Electorate {
 	return r.Deciding(&Panel{People: users, Need: need})
 }

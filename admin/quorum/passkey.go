@@ -15,7 +15,7 @@ import (
 	"fmt"
 	"slices"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/internal/plaintext"
 )
 
@@ -33,7 +33,7 @@ const maxAssertion = 8 << 10
 
 // Encode returns the canonical encoding of an assertion, see [Assertion].
 func (a Assertion) Encode() []byte {
-	return base.EncodeList(a.AuthenticatorData, a.ClientDataJSON, a.Signature)
+	return logformat.EncodeList(a.AuthenticatorData, a.ClientDataJSON, a.Signature)
 }
 
 // DecodeAssertion reads what [Assertion.Encode] wrote.
@@ -41,7 +41,7 @@ func DecodeAssertion(b []byte) (a Assertion, err error) {
 	if len(b) > maxAssertion {
 		return a, fmt.Errorf("an assertion of %d bytes; at most %d are allowed", len(b), maxAssertion)
 	}
-	items, err := base.ParseList(b)
+	items, err := logformat.ParseList(b)
 	wellFormed := err == nil && len(items) == 3
 	if !wellFormed {
 		return a, errors.New("not an assertion: expected a list of authenticator data, client data and signature")

@@ -11,13 +11,13 @@ import (
 	"strings"
 	"time"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/internal/plaintext"
 )
 
 // Proposal is the request for a sensitive operation, exactly as officers sign it. The zero value is not valid.
 type Proposal struct {
-	Ledger     base.LedgerID
+	Ledger     logformat.LedgerID
 	Action     string   // what is to be done, one word: "generate-key"
 	Parameters [32]byte // digest of all parameters, see [ParametersDigest]
 	Acts       []string // the targets: what the grant will allow, each once per line
@@ -79,7 +79,7 @@ func (p Proposal) Encode() ([]byte, error) {
 		items[i] = []byte(a)
 	}
 
-	targets := base.EncodeList(items...)
+	targets := logformat.EncodeList(items...)
 
 	// The values are listed in the order of their tags, which are consecutive.
 	seconds := func(t time.Time) []byte { return binary.BigEndian.AppendUint64(nil, uint64(t.Unix())) }
@@ -130,7 +130,7 @@ func DecodeProposal(b []byte) (Proposal, error) {
 
 	p.Action = string(values[pAction])
 	p.Requester = string(values[pRequester])
-	acts, err := base.ParseList(values[pTargets])
+	acts, err := logformat.ParseList(values[pTargets])
 	if err != nil {
 		return p, fmt.Errorf("%w: targets: %v", ErrProposal, err)
 	}
@@ -212,7 +212,7 @@ func (p Proposal) check() error {
 }
 
 // ProposalHash names a proposal: H("proposal", bytes).
-func ProposalHash(proposal []byte) [32]byte { return base.Digest("proposal", proposal) }
+func ProposalHash(proposal []byte) [32]byte { return logformat.Digest("proposal", proposal) }
 
 // ProposalID returns the short name of a proposal in URLs: the first 16 hex digits of its hash.
 func ProposalID(hash [32]byte) string { return hex.EncodeToString(hash[:8]) }
@@ -231,7 +231,7 @@ func CanonicalParameters(j []byte) ([]byte, error) {
 }
 
 // ParametersDigest returns H("parameters", canonical JSON), see [CanonicalParameters].
-func ParametersDigest(canonical []byte) [32]byte { return base.Digest("parameters", canonical) }
+func ParametersDigest(canonical []byte) [32]byte { return logformat.Digest("parameters", canonical) }
 
 // IsOwnRequest reports whether a requester, as a proposal names it, is this officer or a service account that this officer owns.
 // It enforces the separation of duties: nobody votes on their own request.

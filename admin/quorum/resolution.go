@@ -3,7 +3,7 @@ package quorum
 import (
 	"fmt"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 )
 
 // Resolution is an approved request whose effect lasts, such as the adoption of a key. A signer records it once, and so knows what the
@@ -15,7 +15,7 @@ type Resolution struct {
 
 // Check verifies that the officers of a user list approved exactly these parameters in an audit log, and returns their proposal. The
 // current time is not checked, so that a node which was off can catch up. Every error wraps [ErrNotGranted].
-func (r Resolution) Check(ledger base.LedgerID, userList [32]byte) (Proposal, error) {
+func (r Resolution) Check(ledger logformat.LedgerID, userList [32]byte) (Proposal, error) {
 	p, err := DecodeProposal(r.SignedApproval.Proposal)
 	if err != nil {
 		return Proposal{}, fmt.Errorf("%w: %w", ErrNotGranted, err)

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 )
 
 // SignedApproval is the evidence behind a grant of the officers. It is self-contained: anyone who knows the audit log and the user list
@@ -35,13 +35,15 @@ type VoteRecord struct {
 // It returns the granted acts and the proposal's nonce. Every error wraps [ErrNotGranted].
 //
 // Check cannot know whether the signed approval was used before. The caller prevents a replay by refusing nonces that it has seen.
-func (w *SignedApproval) Check(ledger base.LedgerID, userListDigest [32]byte, now time.Time) (acts []string, nonce [32]byte, err error) {
+func (w *SignedApproval) Check(
+	ledger logformat.LedgerID, userListDigest [32]byte, now time.Time,
+) (acts []string, nonce [32]byte, err error) {
 	p, err := w.CheckFor(nil, ledger, userListDigest, now)
 	return p.Acts, p.Nonce, err
 }
 
 // CheckFor is [SignedApproval.Check] with the votes of a panel, if there is one, in place of the officers' quorum.
-func (w *SignedApproval) CheckFor(panel *Panel, ledger base.LedgerID, userListDigest [32]byte, now time.Time) (Proposal, error) {
+func (w *SignedApproval) CheckFor(panel *Panel, ledger logformat.LedgerID, userListDigest [32]byte, now time.Time) (Proposal, error) {
 	if w == nil {
 		return Proposal{}, fmt.Errorf("%w: there is no signed approval", ErrNotGranted)
 	}
@@ -82,7 +84,7 @@ func (w *SignedApproval) CheckFor(panel *Panel, ledger base.LedgerID, userListDi
 
 // CheckUnder is [SignedApproval.CheckFor] for a request of an earlier user list. Its voters must still have the same keys and be a quorum
 // under the user list in force. The current time is not checked.
-func (w *SignedApproval) CheckUnder(inForce UserList, panel *Panel, ledger base.LedgerID) (Proposal, error) {
+func (w *SignedApproval) CheckUnder(inForce UserList, panel *Panel, ledger logformat.LedgerID) (Proposal, error) {
 	p, _ := DecodeProposal(w.Proposal) // CheckFor refuses a proposal that cannot be read
 	p, err := w.CheckFor(panel, ledger, p.UserList, p.NotBefore)
 	if err != nil {

@@ -14,12 +14,12 @@ import (
 
 	"chancery/admin/quorum"
 	"chancery/api/rbac"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/test/kit/expect"
 )
 
 var (
-	ledger = base.LedgerID{1}
+	ledger = logformat.LedgerID{1}
 	now    = time.Date(2030, 6, 1, 12, 0, 0, 0, time.UTC)
 )
 

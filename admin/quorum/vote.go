@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 )
 
 // Decision is what an officer's signature says about a proposal.
@@ -46,7 +46,7 @@ func ParseVote(s string) (Decision, error) {
 
 // ApprovalDigest is D = H("approval", decision u8 ‖ proposal) (docs/reference/encodings.md, D).
 func ApprovalDigest(d Decision, proposal []byte) [32]byte {
-	return base.Digest("approval", append([]byte{byte(d)}, proposal...))
+	return logformat.Digest("approval", append([]byte{byte(d)}, proposal...))
 }
 
 // VoteText returns the text that an officer's CLI key signs (docs/reference/encodings.md, CLI vote).
@@ -151,7 +151,7 @@ func Fingerprint(proposal []byte) string {
 
 // GrantHash returns H("grant", H("proposal", proposal) ‖ vote entry indexes u64, ascending) (docs/reference/encodings.md, grant).
 func GrantHash(proposal [32]byte, votes []uint64) [32]byte {
-	return base.Digest("grant", append(proposal[:], VoteIndexes(votes)...))
+	return logformat.Digest("grant", append(proposal[:], VoteIndexes(votes)...))
 }
 
 // VoteIndexes returns the value of TagVotes.

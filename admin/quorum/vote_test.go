@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"chancery/admin/quorum"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/test/kit/expect"
 )
 
@@ -58,7 +58,7 @@ func TestPasskeyVoteIsBoundToTheRequestAndTheSite(t *testing.T) {
 		{"a frame", replacing("false", "true"), "comes from the origin"},
 		{"trailing data", replacing("}", "}{}"), "not valid JSON"},
 		{"too long", replacing("}", strings.Repeat(" ", 8<<10)+"}"), "at most 8192"},
-		{"a fourth item", base.EncodeList(append(must(base.ParseList(vote(unchanged))), []byte("x"))...), "not an assertion"},
+		{"a fourth item", logformat.EncodeList(append(must(logformat.ParseList(vote(unchanged))), []byte("x"))...), "not an assertion"},
 		{"another relying party", vote(func(a *quorum.Assertion) { a.AuthenticatorData[0]++ }), "relying party other"},
 		{"no counter", vote(func(a *quorum.Assertion) { a.AuthenticatorData = a.AuthenticatorData[:33] }), "relying party other"},
 		{"user not verified", vote(func(a *quorum.Assertion) { a.AuthenticatorData[32] = 0x01 }), "did not verify its user"},

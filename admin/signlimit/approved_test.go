@@ -12,7 +12,7 @@ import (
 
 	"chancery/admin/quorum"
 	"chancery/admin/signlimit"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/internal/period"
 	"chancery/test/kit/expect"
 )
@@ -20,7 +20,7 @@ import (
 var spkiOfKey = sha256.Sum256(must(x509.MarshalPKIXPublicKey(key.Public())))
 
 // knownAs returns the keys of a signer that has the key of all test certificates.
-func knownAs(name string, purpose base.Purpose) signlimit.OwnKeys {
+func knownAs(name string, purpose logformat.Purpose) signlimit.OwnKeys {
 	return func(spki [32]byte) (signlimit.OwnKey, bool) {
 		return signlimit.OwnKey{Name: name, Purpose: purpose}, spki == spkiOfKey
 	}
@@ -55,7 +55,7 @@ func approvedLabCA() signlimit.Approved {
 func TestOnlyTheApprovedCertificatePasses(t *testing.T) {
 	type cert = x509.Certificate
 	set := must(signlimit.NewSet(lab()))
-	own := knownAs("issuing", base.PurposeIssuer)
+	own := knownAs("issuing", logformat.PurposeIssuer)
 
 	for _, c := range []struct {
 		name   string
@@ -83,10 +83,10 @@ func TestApprovalNamesItsKeys(t *testing.T) {
 	}
 
 	a := approvedLabCA()
-	expect.Error(t, "another issuer", check(a, "issuing", knownAs("issuing", base.PurposeIssuer)), "another issuer")
+	expect.Error(t, "another issuer", check(a, "issuing", knownAs("issuing", logformat.PurposeIssuer)), "another issuer")
 	expect.Error(t, "a stranger's key", check(a, "root", noOwnKeys), "another key")
-	expect.Error(t, "the key of another CA", check(a, "root", knownAs("root", base.PurposeIssuer)), "another key")
-	expect.Error(t, "a key for digests", check(a, "root", knownAs("issuing", base.PurposeDigest)), "another key")
+	expect.Error(t, "the key of another CA", check(a, "root", knownAs("root", logformat.PurposeIssuer)), "another key")
+	expect.Error(t, "a key for digests", check(a, "root", knownAs("issuing", logformat.PurposeDigest)), "another key")
 
 	a.CA = ""
 	a.Key = quorum.HexHash(spkiOfKey)
@@ -122,7 +122,7 @@ func TestOwnKeysGetOnlyTheirUsageAndNames(t *testing.T) {
 		c.Subject.ExtraNames = []pkix.AttributeTypeAndValue{{Type: cn, Value: "Code signing, key nightly"}, {Type: cn, Value: "Bank"}}
 		c.DNSNames = nil
 	}
-	own := knownAs("nightly", base.PurposeCode)
+	own := knownAs("nightly", logformat.PurposeCode)
 
 	for _, c := range []struct {
 		name   string
@@ -131,18 +131,18 @@ func TestOwnKeysGetOnlyTheirUsageAndNames(t *testing.T) {
 		reason string
 	}{
 		{"its own", nightly, own, ""},
-		{"that of its first version", nightly, knownAs("nightly.v2", base.PurposeCode), ""},
+		{"that of its first version", nightly, knownAs("nightly.v2", logformat.PurposeCode), ""},
 		{"a stranger's key", nightly, noOwnKeys, "not the signer's"},
-		{"a key for digests", nightly, knownAs("nightly", base.PurposeDigest), "is for digest"},
-		{"a key with a longer name", nightly, knownAs("nightly.vx", base.PurposeCode), "names of key"},
+		{"a key for digests", nightly, knownAs("nightly", logformat.PurposeDigest), "is for digest"},
+		{"a key with a longer name", nightly, knownAs("nightly.vx", logformat.PurposeCode), "names of key"},
 		{"the CN of another key", forCode("Code signing, key release"), own, "names of key"},
 		{"the URI of another key", forCode("Code signing, key nightly", "https://ca.example/api/v1/keys/release"), own, "names of key"},
 		{"a second URI, of another key", twoURIs, own, "names of key"},
 		{"no extended usage", tbs(func(c *x509.Certificate) { c.ExtKeyUsage = nil }), own, "is for code"},
 		{"a second usage", tbs(codeAndOCSP), own, "is for code"},
 		{"a second CN", tbs(twoCommonNames), own, "names of key"},
-		{"a key without a version number", nightly, knownAs("nightly.v", base.PurposeCode), "names of key"},
-		{"a key whose name is a number", nightly, knownAs("2", base.PurposeCode), "names of key"},
+		{"a key without a version number", nightly, knownAs("nightly.v", logformat.PurposeCode), "names of key"},
+		{"a key whose name is a number", nightly, knownAs("2", logformat.PurposeCode), "names of key"},
 		{"a CN without the purpose", forCode("nightly"), own, "names of key"},
 		{"a URI of two keys", forCode("Code signing, key nightly", "https://ca/api/v1/keys/a#/api/v1/keys/nightly"), own, "names of key"},
 	} {

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"chancery/admin/patterns"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 )
 
 // AnyUsage is the OID of anyExtendedKeyUsage (RFC 5280 §4.2.1.12).
@@ -42,11 +42,11 @@ var (
 	onlyAnyUsage  = []oid{mustOID(AnyUsage)}
 
 	// usageOfPurpose has the usages for code, timestamps, OCSP (RFC 5280 §4.2.1.12) and documents (RFC 9336 §3.1).
-	usageOfPurpose = map[base.Purpose]oid{
-		base.PurposeCode:      mustOID("1.3.6.1.5.5.7.3.3"),
-		base.PurposeTimestamp: mustOID("1.3.6.1.5.5.7.3.8"),
-		base.PurposeOCSP:      mustOID("1.3.6.1.5.5.7.3.9"),
-		base.PurposeDocument:  mustOID("1.3.6.1.5.5.7.3.36"),
+	usageOfPurpose = map[logformat.Purpose]oid{
+		logformat.PurposeCode:      mustOID("1.3.6.1.5.5.7.3.3"),
+		logformat.PurposeTimestamp: mustOID("1.3.6.1.5.5.7.3.8"),
+		logformat.PurposeOCSP:      mustOID("1.3.6.1.5.5.7.3.9"),
+		logformat.PurposeDocument:  mustOID("1.3.6.1.5.5.7.3.36"),
 	}
 
 	// sensitiveUsages are the usages above, and any usage.

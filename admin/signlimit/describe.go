@@ -6,7 +6,7 @@ import (
 	"golang.org/x/crypto/cryptobyte"
 	tag "golang.org/x/crypto/cryptobyte/asn1"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 )
 
 // Describe returns the common name and the alternative names of a TBSCertificate, and the CRL shard on which it would be revoked.
@@ -25,7 +25,7 @@ func Describe(tbs []byte) (names []string, shard uint64) {
 		names = append(names, string(n.kind)+":"+n.value)
 	}
 
-	shard, _ = base.ShardOfURL(firstURL(c.crlPoints))
+	shard, _ = logformat.ShardOfURL(firstURL(c.crlPoints))
 	return names, shard
 }
 

@@ -4,15 +4,15 @@
 // wholly, so the names of one profile cannot be combined with the lifetime of another. Anything that no allowance mentions is refused.
 //
 // Allowances are derived from the policies, and kept by the name of their policy, as [Entries]. A request that changes a policy carries
-// the new entries in its terms (package terms), so the officers' votes sign them. Each entry has a version, and replaces only a lower
-// one. So an old entry cannot be replayed, and a node that has missed some still takes the next.
+// the new entries in its terms (package approvalterms), so the officers' votes sign them. Each entry has a version, and replaces only a
+// lower one. So an old entry cannot be replayed, and a node that has missed some still takes the next.
 //
 // A signer's workers enforce the signing limits. The server runs the same check before it writes an intent, so that its clients get
 // ordinary refusals, and each refusal of the signer is an alarm.
 //
-// Some messages need a signed approval besides, which package terms checks. approved.go compares a certificate with the certificate that
-// officers have approved, and ownkey.go has the certificates that the server gets for its own keys without a vote. witnessed.go has the
-// keys that sign only what witnesses have seen.
+// Some messages need a signed approval besides, which package approvalterms checks. approved.go compares a certificate with the certificate
+// that officers have approved, and ownkey.go has the certificates that the server gets for its own keys without a vote. witnessed.go has
+// the keys that sign only what witnesses have seen.
 //
 // Begin with allowance.go, and then read [Set.Check].
 //

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"chancery/admin/quorum"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 )
 
 // Entry has the allowances of one policy. An entry without allowances remains, so that its version is not forgotten.
@@ -47,7 +47,7 @@ func (e Entries) Digest() string {
 	if len(e) == 0 {
 		return ""
 	}
-	return quorum.HexHash(base.Digest("ceilings", encode(e)))
+	return quorum.HexHash(logformat.Digest("ceilings", encode(e)))
 }
 
 // Needs are the allowances that policies need, by the names of their entries.

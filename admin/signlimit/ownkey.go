@@ -8,19 +8,19 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 )
 
 // OwnKey is a key that is in the signer's HSMs, as its label or its adoption names it.
 type OwnKey struct {
 	Name    string
-	Purpose base.Purpose
+	Purpose logformat.Purpose
 }
 
 // OwnKeys finds such a key by the SHA-256 of its SPKI.
 type OwnKeys func(spki [32]byte) (OwnKey, bool)
 
-func (k OwnKey) isIssuer() bool { return k.Purpose == base.PurposeIssuer }
+func (k OwnKey) isIssuer() bool { return k.Purpose == logformat.PurposeIssuer }
 
 // isVersionOf reports whether the key has a name, or is a later version of the key of that name.
 func (k OwnKey) isVersionOf(name string) bool {
@@ -30,16 +30,16 @@ func (k OwnKey) isVersionOf(name string) bool {
 }
 
 // keyTitles say in the subject what a key is for.
-var keyTitles = map[base.Purpose]string{
-	base.PurposeCode:      "Code signing",
-	base.PurposeDocument:  "Document signing",
-	base.PurposeTimestamp: "Time-stamping",
-	base.PurposeOCSP:      "OCSP responder",
-	base.PurposeEnvelope:  "SCEP",
+var keyTitles = map[logformat.Purpose]string{
+	logformat.PurposeCode:      "Code signing",
+	logformat.PurposeDocument:  "Document signing",
+	logformat.PurposeTimestamp: "Time-stamping",
+	logformat.PurposeOCSP:      "OCSP responder",
+	logformat.PurposeEnvelope:  "SCEP",
 }
 
 // CommonNameOfKey returns the CN in the certificates that the server gets for all versions of one of its keys.
-func CommonNameOfKey(purpose base.Purpose, key string) string {
+func CommonNameOfKey(purpose logformat.Purpose, key string) string {
 	return keyTitles[purpose] + ", key " + key
 }
 

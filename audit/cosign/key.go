@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/crypto/cryptobyte"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 )
 
 // The signature types of C2SP tlog-cosignature.
@@ -33,7 +33,7 @@ type Key struct {
 	public []byte
 
 	// verify checks a signature over a checkpoint at a time.
-	verify func(c base.Checkpoint, text []byte, time uint64, signature []byte) bool
+	verify func(c logformat.Checkpoint, text []byte, time uint64, signature []byte) bool
 }
 
 // ParseKey reads a verifier key of C2SP signed-note: NAME+ID+KEY.
@@ -75,7 +75,7 @@ func (k *Key) useEd25519() error {
 		return errors.New("its Ed25519 key has the wrong length; copy it again")
 	}
 
-	k.verify = func(_ base.Checkpoint, text []byte, time uint64, signature []byte) bool {
+	k.verify = func(_ logformat.Checkpoint, text []byte, time uint64, signature []byte) bool {
 		message := fmt.Appendf(nil, "cosignature/v1\ntime %d\n%s", time, text)
 		return ed25519.Verify(k.public, message, signature)
 	}
@@ -89,7 +89,7 @@ func (k *Key) useMLDSA() error {
 		return errors.New("its ML-DSA-44 key has the wrong length; copy it again")
 	}
 
-	k.verify = func(c base.Checkpoint, _ []byte, time uint64, signature []byte) bool {
+	k.verify = func(c logformat.Checkpoint, _ []byte, time uint64, signature []byte) bool {
 		var b cryptobyte.Builder
 		b.AddBytes([]byte("subtree/v1\n\x00"))
 		b.AddUint8LengthPrefixed(func(b *cryptobyte.Builder) { b.AddBytes([]byte(k.name)) })
@@ -122,7 +122,7 @@ func (k *Key) Equal(other *Key) bool { return k.name == other.name && k.SamePubl
 
 // Verify checks a cosignature, which begins with its time, over the text of a checkpoint. C2SP tlog-witness forbids the time 0.
 func (k *Key) Verify(text, cosignature []byte) bool {
-	checkpoint, err := base.ParseCheckpoint(string(text))
+	checkpoint, err := logformat.ParseCheckpoint(string(text))
 	if err != nil || len(cosignature) < 8 {
 		return false
 	}

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/mod/sumdb/note"
 	"golang.org/x/mod/sumdb/tlog"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 )
 
 // MaxWitnesses keeps a checkpoint with cosignatures of ML-DSA below the 64 KiB that every release of chancery-verify reads.
@@ -102,7 +102,7 @@ func (q *Quorum) SeenBy(s Sighting, e Entry, since time.Time) (witnesses []*Key,
 	if err != nil {
 		return nil, errors.New("a checkpoint has a false cosignature, or none of its witnesses")
 	}
-	checkpoint, err := base.ParseCheckpoint(opened.Text)
+	checkpoint, err := logformat.ParseCheckpoint(opened.Text)
 	if err != nil {
 		return nil, err
 	}

@@ -36,7 +36,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/ca/keyless"
+	"chancery/ca/lostissuer"
 	"chancery/internal/refusal"
 )
 
@@ -46,7 +46,7 @@ type Service struct {
 	keys     ca.Keys
 	ledger   *audit.Ledger
 	storage  ca.Storage
-	keyless  keyless.Issuers
+	keyless  lostissuer.Issuers
 	log      *slog.Logger
 	now      func() time.Time
 

@@ -19,7 +19,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/adopt"
-	"chancery/ca/keyless"
+	"chancery/ca/lostissuer"
 	"chancery/dbstore/certificates"
 	"chancery/internal/refusal"
 	"chancery/test/kit/catest"
@@ -82,7 +82,7 @@ func TestAdoptable(t *testing.T) {
 	// Only its own key may have the name of a CA that was not restored.
 	for _, lost := range [][]byte{good.DER, other.Cert.Raw} {
 		cfg := h.Config("issuing", h.Now, h.DB.CA())
-		cfg.Keyless = must(keyless.Load([]keyless.Record{{Name: good.Name, Certificate: lost}}))
+		cfg.Keyless = must(lostissuer.Load([]lostissuer.Record{{Name: good.Name, Certificate: lost}}))
 		_, err := adopt.New(h.Authority.Registry, cfg).Adoptable(ctx, good)
 		if refusal.Is(err, refusal.BadProfile) == slices.Equal(lost, good.DER) {
 			t.Errorf("under the name of a lost CA: %v", err)

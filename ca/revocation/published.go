@@ -110,7 +110,7 @@ func (s storedCRLs) find(ctx context.Context, k ca.CRLKey, der bool) (*Published
 	return &Published{DER: r.DER, Number: r.Number, ThisUpdate: r.ThisUpdate, NextUpdate: r.NextUpdate}, nil
 }
 
-// Waits implements [verify.CRLs]. It reports whether the issuer's key cannot sign, so that a stale CRL is not the server's fault.
+// Waits implements [integrity.CRLs]. It reports whether the issuer's key cannot sign, so that a stale CRL is not the server's fault.
 func (pub *Publisher) Waits(issuer [32]byte) bool {
 	for _, i := range pub.registry.All() {
 		if i.SPKI() == issuer {
@@ -120,7 +120,7 @@ func (pub *Publisher) Waits(issuer [32]byte) bool {
 	return false
 }
 
-// Halt implements [verify.CRLs]. While a CRL is wrong, its issuer signs no certificates. An empty why says that it is right
+// Halt implements [integrity.CRLs]. While a CRL is wrong, its issuer signs no certificates. An empty why says that it is right
 // again.
 func (pub *Publisher) Halt(issuer [32]byte, shard uint64, why string) {
 	for _, i := range pub.registry.All() {

@@ -14,7 +14,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/admin/quorum"
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
 )
@@ -124,7 +124,7 @@ func TestBothVerifiersHoldAReleaseToItsApprovers(t *testing.T) {
 			l.putInForce(panelPolicy)
 			index := story.do(l)
 
-			_, err := verify.Ledger(t.Context(), l.source().VerifySource(), nil)
+			_, err := integrity.Ledger(t.Context(), l.source().VerifySource(), nil)
 			broken(t, index, story.says, l.finish())
 
 			want := cmp.Or(story.audit, story.says)

@@ -12,7 +12,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/test/kit/mask"
 	"chancery/test/kit/program"
 )
@@ -88,7 +88,7 @@ func TestAttack_AUD_05_Replacement(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l, k := newMade(t, nil), newLate(t)
 			r, note := l.replace(k, x.replacing), l.by(k)
-			if _, err := verify.Ledger(t.Context(), l.source().VerifySource(), nil); (err == nil) != (x.says == "") {
+			if _, err := integrity.Ledger(t.Context(), l.source().VerifySource(), nil); (err == nil) != (x.says == "") {
 				t.Errorf("audit verify = %v, want it to pass: %t", err, x.says == "")
 			}
 

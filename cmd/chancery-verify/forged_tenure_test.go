@@ -9,7 +9,7 @@ import (
 	"chancery/admin/quorum"
 	"chancery/api/rbac"
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/test/kit/program"
 )
 
@@ -152,7 +152,7 @@ func TestRequestsOutlastOnlyTheAdditionOfPeople(t *testing.T) {
 			want := story(l)
 			source := l.source()
 			dir := l.finish()
-			_, err := verify.Ledger(t.Context(), source.VerifySource(), nil)
+			_, err := integrity.Ledger(t.Context(), source.VerifySource(), nil)
 
 			if want == accepted {
 				program.VerifyExport(t, 0, dir)

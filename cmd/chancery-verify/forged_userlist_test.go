@@ -22,7 +22,7 @@ import (
 	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/audit/archive"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/test/kit/program"
 	"chancery/test/kit/tier"
 )
@@ -205,8 +205,8 @@ func (s *userListSource) each(fn func(i uint64, l audit.Leaf)) {
 	}
 }
 
-func (s *userListSource) ProposalRows(_ context.Context, fn func(verify.ProposalRow) error) error {
-	rows := map[[32]byte]*verify.ProposalRow{}
+func (s *userListSource) ProposalRows(_ context.Context, fn func(integrity.ProposalRow) error) error {
+	rows := map[[32]byte]*integrity.ProposalRow{}
 	var order [][32]byte
 	s.each(func(i uint64, l audit.Leaf) {
 		hash, ok := l.Hash(audit.TagProposalHash)
@@ -218,7 +218,7 @@ func (s *userListSource) ProposalRows(_ context.Context, fn func(verify.Proposal
 		switch l.Op {
 		case audit.OpProposal:
 			raw, _ := l.Get(audit.TagProposal)
-			rows[hash], order = &verify.ProposalRow{
+			rows[hash], order = &integrity.ProposalRow{
 				Hash: hash, Leaf: i, State: "pending", Proposal: raw, Parameters: madeParameters,
 			}, append(order, hash)
 		case audit.OpVote:
@@ -238,14 +238,14 @@ func (s *userListSource) ProposalRows(_ context.Context, fn func(verify.Proposal
 	return nil
 }
 
-func (s *userListSource) VoteRows(_ context.Context, fn func(verify.VoteRow) error) error {
+func (s *userListSource) VoteRows(_ context.Context, fn func(integrity.VoteRow) error) error {
 	var err error
 	s.each(func(i uint64, l audit.Leaf) {
 		if err != nil || l.Op != audit.OpVote {
 			return
 		}
 
-		r := verify.VoteRow{Leaf: i}
+		r := integrity.VoteRow{Leaf: i}
 		r.Proposal, _ = l.Hash(audit.TagProposalHash)
 		by, _ := l.Hash(audit.TagOfficer)
 		d, _ := l.Uint(audit.TagDecision)
@@ -288,18 +288,18 @@ func (*userListSource) OpenRows(context.Context, func(uint64, string) error) err
 func (*userListSource) Checkpoints(context.Context, func(uint64, string, string) error) error {
 	return nil
 }
-func (*userListSource) Artefacts(context.Context, uint64, uint64, func(verify.Artefact) error) error {
+func (*userListSource) Artefacts(context.Context, uint64, uint64, func(integrity.Artefact) error) error {
 	return nil
 }
-func (*userListSource) SerialRows(context.Context, func(verify.SerialRow) error) error { return nil }
-func (*userListSource) IssuerRows(context.Context, func(verify.IssuerRow) error) error { return nil }
-func (*userListSource) KeyRows(context.Context, func(verify.KeyRow) error) error       { return nil }
-func (*userListSource) PolicyRows(context.Context, func(verify.PolicyRow) error) error { return nil }
-func (*userListSource) HSMRows(context.Context, func(verify.HSMRow) error) error       { return nil }
-func (*userListSource) RecipientRows(context.Context, func(verify.RecipientRow) error) error {
+func (*userListSource) SerialRows(context.Context, func(integrity.SerialRow) error) error { return nil }
+func (*userListSource) IssuerRows(context.Context, func(integrity.IssuerRow) error) error { return nil }
+func (*userListSource) KeyRows(context.Context, func(integrity.KeyRow) error) error       { return nil }
+func (*userListSource) PolicyRows(context.Context, func(integrity.PolicyRow) error) error { return nil }
+func (*userListSource) HSMRows(context.Context, func(integrity.HSMRow) error) error       { return nil }
+func (*userListSource) RecipientRows(context.Context, func(integrity.RecipientRow) error) error {
 	return nil
 }
-func (*userListSource) BackupRows(context.Context, func(verify.BackupRow) error) error { return nil }
+func (*userListSource) BackupRows(context.Context, func(integrity.BackupRow) error) error { return nil }
 func (*userListSource) Openings(context.Context, audit.OpeningQuery, func(audit.StoredOpenings) error) error {
 	return nil
 }
@@ -307,31 +307,31 @@ func (*userListSource) Openings(context.Context, audit.OpeningQuery, func(audit.
 // nothingRevoked is the part of a database that knows of revocations and CRLs, without any.
 type nothingRevoked struct{}
 
-func (nothingRevoked) RevocationRows(context.Context, uint64, uint64, func(verify.RevocationRow) error) error {
+func (nothingRevoked) RevocationRows(context.Context, uint64, uint64, func(integrity.RevocationRow) error) error {
 	return nil
 }
-func (nothingRevoked) ReleaseRows(context.Context, uint64, uint64, func(verify.ReleaseRow) error) error {
+func (nothingRevoked) ReleaseRows(context.Context, uint64, uint64, func(integrity.ReleaseRow) error) error {
 	return nil
 }
-func (nothingRevoked) BlockedRows(context.Context, uint64, uint64, func(verify.BlockedRow) error) error {
+func (nothingRevoked) BlockedRows(context.Context, uint64, uint64, func(integrity.BlockedRow) error) error {
 	return nil
 }
-func (nothingRevoked) RevocationRow(context.Context, [32]byte, []byte) (r verify.RevocationRow, err error) {
+func (nothingRevoked) RevocationRow(context.Context, [32]byte, []byte) (r integrity.RevocationRow, err error) {
 	return r, audit.ErrNotFound
 }
-func (nothingRevoked) ReleaseRow(context.Context, [32]byte, []byte) (r verify.ReleaseRow, err error) {
+func (nothingRevoked) ReleaseRow(context.Context, [32]byte, []byte) (r integrity.ReleaseRow, err error) {
 	return r, audit.ErrNotFound
 }
-func (nothingRevoked) BlockedRow(context.Context, [32]byte) (r verify.BlockedRow, err error) {
+func (nothingRevoked) BlockedRow(context.Context, [32]byte) (r integrity.BlockedRow, err error) {
 	return r, audit.ErrNotFound
 }
-func (nothingRevoked) ShardRevocations(context.Context, [32]byte, uint64, func(verify.RevocationRow) error) error {
+func (nothingRevoked) ShardRevocations(context.Context, [32]byte, uint64, func(integrity.RevocationRow) error) error {
 	return nil
 }
 func (nothingRevoked) ShardEnds(context.Context, [32]byte, uint64) (t time.Time, err error) {
 	return t, nil
 }
-func (nothingRevoked) CRLRows(context.Context, func(verify.CRLRow) error) error { return nil }
+func (nothingRevoked) CRLRows(context.Context, func(integrity.CRLRow) error) error { return nil }
 func (nothingRevoked) CRLBytes(context.Context, [32]byte, uint64, bool) ([]byte, error) {
 	return nil, audit.ErrNotFound
 }
@@ -351,8 +351,8 @@ func (nothingArchived) Contents(context.Context, archive.Record) (*archive.Conte
 	return nil, audit.ErrNotFound
 }
 
-func (s *userListSource) VerifySource() verify.Source {
-	return verify.Source{Ledger: s, Certificates: s, Revocations: s, Cluster: s, Approvals: s, Archive: nothingArchived{}}
+func (s *userListSource) VerifySource() integrity.Source {
+	return integrity.Source{Ledger: s, Certificates: s, Revocations: s, Cluster: s, Approvals: s, Archive: nothingArchived{}}
 }
 
 // madeParameters are the parameters of all proposals of [made.proposal].
@@ -591,7 +591,7 @@ func TestHSM11UserLists(t *testing.T) {
 			index := story.do(l)
 			source := l.source()
 			dir := l.finish()
-			_, err := verify.Ledger(t.Context(), source.VerifySource(), nil)
+			_, err := integrity.Ledger(t.Context(), source.VerifySource(), nil)
 
 			if index == none {
 				program.VerifyExport(t, 0, dir)

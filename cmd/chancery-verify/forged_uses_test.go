@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/dbstore/tables"
 	"chancery/test/kit/program"
 	"chancery/test/kit/readydb"
@@ -122,6 +122,6 @@ func verifyOnServer(t *testing.T, intent, done audit.Fields, index audit.IndexUs
 	_, err = ledger.Append(ctx, audit.Entry{Kind: audit.KindDone, Op: audit.OpSeal, ID: in.Leaf.ID, Closes: in.Index, Fields: done})
 	check(err)
 
-	_, err = verify.Ledger(ctx, db.VerifySource(), nil)
+	_, err = integrity.Ledger(ctx, db.VerifySource(), nil)
 	return err
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
 	"chancery/verifier/leaf"
@@ -52,7 +52,7 @@ func TestBothVerifiersDeclineLaterEntries(t *testing.T) {
 
 			says(t, 1, "newer than this program", l.finish())
 
-			_, err := verify.Ledger(t.Context(), source.VerifySource(), nil)
+			_, err := integrity.Ledger(t.Context(), source.VerifySource(), nil)
 			expect.ErrorIs(t, "audit verify", err, audit.ErrNewer)
 		})
 	}
@@ -66,7 +66,7 @@ func TestLaterEntryHidesNoEarlierViolation(t *testing.T) {
 
 	says(t, 7, "entry 1: key-destroy was done without a grant", l.finish())
 
-	_, err := verify.Ledger(t.Context(), source.VerifySource(), nil)
+	_, err := integrity.Ledger(t.Context(), source.VerifySource(), nil)
 	expect.Error(t, "audit verify", err, "without a grant")
 }
 
@@ -76,7 +76,7 @@ func TestLaterEntryThatReplacesAnotherIsAViolation(t *testing.T) {
 	source := l.source()
 	laterEntries["operation"](source.leaves[1])
 
-	_, err := verify.Ledger(t.Context(), source.VerifySource(), nil)
+	_, err := integrity.Ledger(t.Context(), source.VerifySource(), nil)
 	expect.Error(t, "audit verify", err, "do not hash to the head")
 
 	says(t, 7, "does not have the hash", l.finish())

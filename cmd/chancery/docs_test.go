@@ -68,7 +68,7 @@ func TestDocsGeneratedEncodings(t *testing.T) {
 		"or reused. In these names, a *member* is an HSM, a *machine* is a service account, the *roster* is the list of users with the\n" +
 		"quorum, and to *seal* is to encrypt.\n"
 
-	constants := append(manual.Values(t, "audit/table.go"), manual.Values(t, "audit/base/purpose.go")...)
+	constants := append(manual.Values(t, "audit/table.go"), manual.Values(t, "audit/logformat/purpose.go")...)
 	for _, table := range []struct{ goType, title, meaning string }{
 		{"Kind", "Kinds", "Meaning"}, {"Op", "Operations", "Records"}, {"Purpose", "Purposes", "The key signs"}, {"Tag", "Tags", "Value"},
 	} {
@@ -93,5 +93,5 @@ func TestDocsGeneratedEncodings(t *testing.T) {
 			page += rows[n]
 		}
 	}
-	manual.Generate(t, "docs/reference/encoding-tables.md", "audit/table.go and audit/base/purpose.go", page)
+	manual.Generate(t, "docs/reference/encoding-tables.md", "audit/table.go and audit/logformat/purpose.go", page)
 }

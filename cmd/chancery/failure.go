@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/docs"
 	"chancery/hsmstore"
@@ -63,7 +63,7 @@ func exitCode(err error) int {
 	switch {
 	case errors.As(err, &e):
 		return e.Code
-	case verify.IsViolation(err):
+	case integrity.IsViolation(err):
 		return exit.Verify
 	case hsmstore.NeedsPerson(err):
 		return exit.HSM

@@ -7,11 +7,11 @@ import (
 	"testing"
 
 	"chancery/admin"
+	"chancery/admin/approvalterms"
 	"chancery/admin/policy"
 	"chancery/admin/signlimit"
-	"chancery/admin/terms"
 	"chancery/audit"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/cmd/features"
 	"chancery/feature"
 	"chancery/feature/request"
@@ -45,7 +45,7 @@ func withPolicy(kind, name, document string) request.Effect {
 
 func TestSignerTakesSigningLimitsOfEveryRequestThatChangesThem(t *testing.T) {
 	for _, action := range append(requests.Declared(features.All()).WithEffects(), admin.SetSigningLimits) {
-		expect.Equal(t, "whether "+action+" may change ceilings", terms.MayChangeSigningLimits(action), true)
+		expect.Equal(t, "whether "+action+" may change ceilings", approvalterms.MayChangeSigningLimits(action), true)
 	}
 }
 
@@ -54,7 +54,7 @@ func TestEveryPurposeHasItsAllowances(t *testing.T) {
 	fixed := []audit.Purpose{audit.PurposeCheckpoint, audit.PurposeProbe, audit.PurposeSecret, audit.PurposeEnvelope}
 	namedByPolicies := []audit.Purpose{audit.PurposeIssuer, audit.PurposeOCSP, audit.PurposeSSHUser, audit.PurposeSSHHost}
 
-	for purpose := audit.PurposeIssuer; purpose <= base.LastPurpose; purpose++ {
+	for purpose := audit.PurposeIssuer; purpose <= logformat.LastPurpose; purpose++ {
 		change := changeOf(t, emptyStock(), request.Effect{Keys: []request.Key{{Name: "k", Purpose: purpose, Algorithm: "P-256"}}})
 		comesWithKey := !slices.Contains(fixed, purpose) && !slices.Contains(namedByPolicies, purpose)
 		expect.Equal(t, "whether a key for "+purpose.String()+" brings an allowance", len(change) == 1, comesWithKey)

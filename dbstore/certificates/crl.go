@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/ca"
 	"chancery/dbstore"
 	"chancery/dbstore/cache"
@@ -269,12 +269,12 @@ const stillListed = `(r.not_after >= ? OR r.listed_until >= ?
 	OR EXISTS (SELECT 1 FROM lasting_certificate k WHERE k.issuer = r.issuer AND k.serial = r.serial AND k.until >= ?))`
 
 // ListedRevocations calls fn for each revocation whose leaf is below size, and that CRLs list at a time. fn must not query.
-func (s *Reader) ListedRevocations(ctx context.Context, size uint64, at time.Time, fn func(verify.RevocationRow) error) error {
+func (s *Reader) ListedRevocations(ctx context.Context, size uint64, at time.Time, fn func(integrity.RevocationRow) error) error {
 	return s.protectedRevocations(ctx, fn, "leaf < ? AND "+stillListed, int64(size), at.Unix(), at.Unix(), at.Unix())
 }
 
 // RevocationsOf calls fn for each revocation of some issuers, also for those that CRLs no longer list. fn must not query.
-func (s *Reader) RevocationsOf(ctx context.Context, issuers [][32]byte, fn func(verify.RevocationRow) error) error {
+func (s *Reader) RevocationsOf(ctx context.Context, issuers [][32]byte, fn func(integrity.RevocationRow) error) error {
 	for _, issuer := range issuers {
 		if err := s.protectedRevocations(ctx, fn, "issuer = ?", issuer[:]); err != nil {
 			return err
@@ -283,7 +283,7 @@ func (s *Reader) RevocationsOf(ctx context.Context, issuers [][32]byte, fn func(
 	return nil
 }
 
-func (s *Reader) protectedRevocations(ctx context.Context, fn func(verify.RevocationRow) error, where string, args ...any) error {
+func (s *Reader) protectedRevocations(ctx context.Context, fn func(integrity.RevocationRow) error, where string, args ...any) error {
 	const columns = "issuer, serial, leaf, reason, revoked_at, not_after, NULL, shard, shard, compromised_at, listed_until"
 
 	return s.db.Protected().Each(ctx, func(rows *sql.Rows) error {

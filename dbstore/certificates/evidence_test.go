@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/ca"
 	"chancery/test/kit/expect"
 )
@@ -32,7 +32,7 @@ func TestEvidenceIsReadAsItWasGiven(t *testing.T) {
 	f.wantEvidence(2, records[1])
 
 	var verified, exported []string
-	must(0, f.CA().SerialRows(t.Context(), func(row verify.SerialRow) error {
+	must(0, f.CA().SerialRows(t.Context(), func(row integrity.SerialRow) error {
 		verified = append(verified, string(row.Evidence))
 		return nil
 	}))

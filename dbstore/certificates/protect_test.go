@@ -10,7 +10,7 @@ import (
 
 	"chancery/audit"
 	"chancery/audit/archive"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/ca"
 	"chancery/ca/responder"
 	"chancery/ops/jobs"
@@ -38,7 +38,7 @@ func (f *fixture) wantRevoked(c ca.PutCertificate, reason ca.Reason) {
 	expect.Equal(t, "what the CRL covers", covers, f.ledger.Head().Size)
 
 	var inManifest []string
-	must(0, rows.ListedRevocations(ctx, covers, f.now, func(r verify.RevocationRow) error {
+	must(0, rows.ListedRevocations(ctx, covers, f.now, func(r integrity.RevocationRow) error {
 		inManifest = append(inManifest, r.Reason)
 		return nil
 	}))

@@ -8,14 +8,14 @@ import (
 	"database/sql"
 
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/dbstore/internal/column"
 	"chancery/dbstore/internal/evidence"
 	"chancery/internal/certfile"
 )
 
-// Artefacts implements [verify.CertificateReader].
-func (s *Reader) Artefacts(ctx context.Context, from, to uint64, fn func(verify.Artefact) error) error {
+// Artefacts implements [integrity.CertificateReader].
+func (s *Reader) Artefacts(ctx context.Context, from, to uint64, fn func(integrity.Artefact) error) error {
 	return s.db.Each(ctx, func(rows *sql.Rows) error {
 		var r certificateRow
 		if err := rows.Scan(&r.Done, &r.Intent, &r.Issuer, &r.Serial, &r.Requester, &r.Names, &r.NotBefore, &r.NotAfter, &r.SpkiHash,
@@ -23,7 +23,7 @@ func (s *Reader) Artefacts(ctx context.Context, from, to uint64, fn func(verify.
 			return err
 		}
 
-		a := verify.Artefact{
+		a := integrity.Artefact{
 			Done:      uint64(r.Done),
 			Intent:    uint64(r.Intent),
 			Serial:    r.Serial,
@@ -36,7 +36,7 @@ func (s *Reader) Artefacts(ctx context.Context, from, to uint64, fn func(verify.
 		copy(a.Issuer[:], r.Issuer)
 		if c, err := certfile.Parse(r.Der); err == nil {
 			a.TBS, a.CA, a.Odd = sha256.Sum256(c.RawTBSCertificate), c.IsCA, oddColumn(r, c)
-			a.Brief, a.NotAfter = verify.IsBriefCA(c), c.NotAfter
+			a.Brief, a.NotAfter = integrity.IsBriefCA(c), c.NotAfter
 		}
 
 		return fn(a)
@@ -64,10 +64,10 @@ func oddColumn(r certificateRow, c *x509.Certificate) string {
 	return ""
 }
 
-// SerialRows implements [verify.CertificateReader].
-func (s *Reader) SerialRows(ctx context.Context, fn func(verify.SerialRow) error) error {
+// SerialRows implements [integrity.CertificateReader].
+func (s *Reader) SerialRows(ctx context.Context, fn func(integrity.SerialRow) error) error {
 	return s.db.Each(ctx, func(r *sql.Rows) error {
-		var row verify.SerialRow
+		var row integrity.SerialRow
 		var issuer []byte
 		var stored evidence.Stored
 		if err := r.Scan(&issuer, &row.Serial, &row.Intent, &row.Shard, &stored.Column, &stored.Ending); err != nil {
@@ -80,11 +80,11 @@ func (s *Reader) SerialRows(ctx context.Context, fn func(verify.SerialRow) error
 	}, "SELECT issuer, serial, intent, shard, "+evidence.Columns(s.db)+" FROM serial")
 }
 
-// IssuerRows implements [verify.CertificateReader].
-func (s *Reader) IssuerRows(ctx context.Context, fn func(verify.IssuerRow) error) error {
+// IssuerRows implements [integrity.CertificateReader].
+func (s *Reader) IssuerRows(ctx context.Context, fn func(integrity.IssuerRow) error) error {
 	recs, err := readIssuers(ctx, s.db)
 	for _, r := range recs {
-		row := verify.IssuerRow{Name: r.Name, SPKI: r.SPKI, DER: r.DER, CRLNumber: r.CRLNumber}
+		row := integrity.IssuerRow{Name: r.Name, SPKI: r.SPKI, DER: r.DER, CRLNumber: r.CRLNumber}
 		if r.Adoption != nil {
 			row.Above = bytes.Join(r.Adoption.Above, nil)
 		}
@@ -96,7 +96,7 @@ func (s *Reader) IssuerRows(ctx context.Context, fn func(verify.IssuerRow) error
 	return err
 }
 
-// Beyond implements [verify.LedgerReader].
+// Beyond implements [integrity.LedgerReader].
 func (s *Reader) Beyond(ctx context.Context, size uint64) (n int, table string, err error) {
 	for _, rows := range []struct{ table, beyond string }{
 		{"ledger_leaf", "idx >= ? OR idx < 0"},
@@ -115,7 +115,7 @@ func (s *Reader) Beyond(ctx context.Context, size uint64) (n int, table string, 
 	return 0, "", nil
 }
 
-// Unreserved implements [verify.RangeReader].
+// Unreserved implements [integrity.RangeReader].
 func (s *Reader) Unreserved(ctx context.Context, from, to uint64, fn func(done uint64, serial []byte) error) error {
 	return s.db.Each(ctx, func(r *sql.Rows) error {
 		var done int64

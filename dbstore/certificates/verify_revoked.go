@@ -5,7 +5,7 @@ import (
 	"database/sql"
 	"time"
 
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/ca"
 	"chancery/dbstore"
 	"chancery/dbstore/internal/column"
@@ -17,7 +17,7 @@ const revocations = `SELECT r.issuer, r.serial, r.leaf, r.reason, r.revoked_at, 
 	LEFT JOIN certificate c ON c.issuer = r.issuer AND c.serial = r.serial
 	LEFT JOIN serial s ON s.issuer = r.issuer AND s.serial = r.serial `
 
-func revocationRow(scan func(...any) error) (row verify.RevocationRow, err error) {
+func revocationRow(scan func(...any) error) (row integrity.RevocationRow, err error) {
 	var issuer []byte
 	var reason ca.Reason
 	var leaf, at, notAfter, since, until int64
@@ -37,7 +37,7 @@ func revocationRow(scan func(...any) error) (row verify.RevocationRow, err error
 	return row, nil
 }
 
-func (s *Reader) revocationRows(ctx context.Context, fn func(verify.RevocationRow) error, where string, args ...any) error {
+func (s *Reader) revocationRows(ctx context.Context, fn func(integrity.RevocationRow) error, where string, args ...any) error {
 	return s.db.Each(ctx, func(r *sql.Rows) error {
 		row, err := revocationRow(r.Scan)
 		if err != nil {
@@ -47,33 +47,33 @@ func (s *Reader) revocationRows(ctx context.Context, fn func(verify.RevocationRo
 	}, revocations+where, args...)
 }
 
-// RevocationRows implements [verify.RevocationReader].
-func (s *Reader) RevocationRows(ctx context.Context, from, to uint64, fn func(verify.RevocationRow) error) error {
+// RevocationRows implements [integrity.RevocationReader].
+func (s *Reader) RevocationRows(ctx context.Context, from, to uint64, fn func(integrity.RevocationRow) error) error {
 	return s.revocationRows(ctx, fn, "WHERE r.leaf >= ? AND r.leaf < ? ORDER BY r.leaf", int64(from), int64(to))
 }
 
-// ShardRevocations implements [verify.RevocationReader].
-func (s *Reader) ShardRevocations(ctx context.Context, issuer [32]byte, shard uint64, fn func(verify.RevocationRow) error) error {
+// ShardRevocations implements [integrity.RevocationReader].
+func (s *Reader) ShardRevocations(ctx context.Context, issuer [32]byte, shard uint64, fn func(integrity.RevocationRow) error) error {
 	return s.revocationRows(ctx, fn, "WHERE "+onCRL(shard)+" ORDER BY r.leaf", issuer[:])
 }
 
-// RevocationRow implements [verify.RevocationReader].
-func (s *Reader) RevocationRow(ctx context.Context, issuer [32]byte, serial []byte) (verify.RevocationRow, error) {
+// RevocationRow implements [integrity.RevocationReader].
+func (s *Reader) RevocationRow(ctx context.Context, issuer [32]byte, serial []byte) (integrity.RevocationRow, error) {
 	row, err := revocationRow(s.db.QueryRow(ctx, revocations+"WHERE r.issuer = ? AND r.serial = ?", issuer[:], serial).Scan)
 	return row, dbstore.MapError(err)
 }
 
 const releases = "SELECT issuer, serial, shard, leaf FROM hold_released "
 
-func releaseRow(scan func(...any) error) (row verify.ReleaseRow, err error) {
+func releaseRow(scan func(...any) error) (row integrity.ReleaseRow, err error) {
 	var issuer []byte
 	err = scan(&issuer, &row.Serial, &row.Shard, &row.Leaf)
 	row.Issuer = column.Hash32(issuer)
 	return row, err
 }
 
-// ReleaseRows implements [verify.RevocationReader].
-func (s *Reader) ReleaseRows(ctx context.Context, from, to uint64, fn func(verify.ReleaseRow) error) error {
+// ReleaseRows implements [integrity.RevocationReader].
+func (s *Reader) ReleaseRows(ctx context.Context, from, to uint64, fn func(integrity.ReleaseRow) error) error {
 	return s.db.Each(ctx, func(r *sql.Rows) error {
 		row, err := releaseRow(r.Scan)
 		if err != nil {
@@ -83,23 +83,23 @@ func (s *Reader) ReleaseRows(ctx context.Context, from, to uint64, fn func(verif
 	}, releases+"WHERE leaf >= ? AND leaf < ? ORDER BY leaf", int64(from), int64(to))
 }
 
-// ReleaseRow implements [verify.RevocationReader].
-func (s *Reader) ReleaseRow(ctx context.Context, issuer [32]byte, serial []byte) (verify.ReleaseRow, error) {
+// ReleaseRow implements [integrity.RevocationReader].
+func (s *Reader) ReleaseRow(ctx context.Context, issuer [32]byte, serial []byte) (integrity.ReleaseRow, error) {
 	row, err := releaseRow(s.db.QueryRow(ctx, releases+"WHERE issuer = ? AND serial = ?", issuer[:], serial).Scan)
 	return row, dbstore.MapError(err)
 }
 
 const blockedKeys = "SELECT spki_hash, leaf, blocked, reason FROM blocked_key "
 
-func blockedRow(scan func(...any) error) (row verify.BlockedRow, err error) {
+func blockedRow(scan func(...any) error) (row integrity.BlockedRow, err error) {
 	var spki []byte
 	err = scan(&spki, &row.Leaf, &row.Blocked, &row.Reason)
 	row.SPKI = column.Hash32(spki)
 	return row, err
 }
 
-// BlockedRows implements [verify.RevocationReader].
-func (s *Reader) BlockedRows(ctx context.Context, from, to uint64, fn func(verify.BlockedRow) error) error {
+// BlockedRows implements [integrity.RevocationReader].
+func (s *Reader) BlockedRows(ctx context.Context, from, to uint64, fn func(integrity.BlockedRow) error) error {
 	return s.db.Each(ctx, func(r *sql.Rows) error {
 		row, err := blockedRow(r.Scan)
 		if err != nil {
@@ -109,18 +109,18 @@ func (s *Reader) BlockedRows(ctx context.Context, from, to uint64, fn func(verif
 	}, blockedKeys+"WHERE leaf >= ? AND leaf < ? ORDER BY leaf", int64(from), int64(to))
 }
 
-// BlockedRow implements [verify.RevocationReader].
-func (s *Reader) BlockedRow(ctx context.Context, spki [32]byte) (verify.BlockedRow, error) {
+// BlockedRow implements [integrity.RevocationReader].
+func (s *Reader) BlockedRow(ctx context.Context, spki [32]byte) (integrity.BlockedRow, error) {
 	row, err := blockedRow(s.db.QueryRow(ctx, blockedKeys+"WHERE spki_hash = ?", spki[:]).Scan)
 	return row, dbstore.MapError(err)
 }
 
-// CRLRows implements [verify.RevocationReader].
-func (s *Reader) CRLRows(ctx context.Context, fn func(verify.CRLRow) error) error {
+// CRLRows implements [integrity.RevocationReader].
+func (s *Reader) CRLRows(ctx context.Context, fn func(integrity.CRLRow) error) error {
 	var list []ca.CRLRecord
 	err := s.db.Each(ctx, collectCRLs(&list), "SELECT "+crlColumns+"NULL FROM crl c ORDER BY c.issuer, c.shard")
 	for _, r := range list {
-		if err := fn(verify.CRLRow{
+		if err := fn(integrity.CRLRow{
 			Issuer: r.Issuer,
 			Shard:  r.Shard,
 			Delta:  r.Delta,
@@ -138,7 +138,7 @@ func (s *Reader) CRLRows(ctx context.Context, fn func(verify.CRLRow) error) erro
 // Unchecked is the reader for the verifier, which must see a forged CRL to say what is wrong with it, and to have it replaced.
 type Unchecked struct{ *Reader }
 
-// CRLBytes implements [verify.RevocationReader].
+// CRLBytes implements [integrity.RevocationReader].
 func (u Unchecked) CRLBytes(ctx context.Context, issuer [32]byte, shard uint64, delta bool) (der []byte, err error) {
 	err = u.db.QueryRow(ctx, "SELECT der FROM crl"+oneCRL, issuer[:], int64(shard), column.Flag(delta)).Scan(&der)
 	return der, dbstore.MapError(err)

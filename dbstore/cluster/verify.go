@@ -5,47 +5,47 @@ import (
 	"crypto/sha256"
 	"database/sql"
 
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/dbstore/internal/column"
 )
 
-// KeyRows implements [verify.ClusterReader].
-func (s *Reader) KeyRows(ctx context.Context, fn func(verify.KeyRow) error) error {
+// KeyRows implements [integrity.ClusterReader].
+func (s *Reader) KeyRows(ctx context.Context, fn func(integrity.KeyRow) error) error {
 	keys, err := s.Keys(ctx)
 	for _, k := range keys {
-		if err := fn(verify.KeyRow{Name: k.Name, Purpose: k.Purpose, SPKI: k.SPKI, State: string(k.State)}); err != nil {
+		if err := fn(integrity.KeyRow{Name: k.Name, Purpose: k.Purpose, SPKI: k.SPKI, State: string(k.State)}); err != nil {
 			return err
 		}
 	}
 	return err
 }
 
-// HSMRows implements [verify.ClusterReader].
-func (s *Reader) HSMRows(ctx context.Context, fn func(verify.HSMRow) error) error {
+// HSMRows implements [integrity.ClusterReader].
+func (s *Reader) HSMRows(ctx context.Context, fn func(integrity.HSMRow) error) error {
 	hsms, err := s.HSMs(ctx)
 	for _, m := range hsms {
-		if err := fn(verify.HSMRow{Name: m.Name, Serial: m.Serial, Role: string(m.Role), Standing: string(m.Standing)}); err != nil {
+		if err := fn(integrity.HSMRow{Name: m.Name, Serial: m.Serial, Role: string(m.Role), Standing: string(m.Standing)}); err != nil {
 			return err
 		}
 	}
 	return err
 }
 
-// RecipientRows implements [verify.ClusterReader].
-func (s *Reader) RecipientRows(ctx context.Context, fn func(verify.RecipientRow) error) error {
+// RecipientRows implements [integrity.ClusterReader].
+func (s *Reader) RecipientRows(ctx context.Context, fn func(integrity.RecipientRow) error) error {
 	all, err := s.Recipients(ctx)
 	for _, r := range all {
-		if err := fn(verify.RecipientRow{Name: r.Name, Serial: r.Serial, Leaf: r.Leaf, Removed: r.Removed}); err != nil {
+		if err := fn(integrity.RecipientRow{Name: r.Name, Serial: r.Serial, Leaf: r.Leaf, Removed: r.Removed}); err != nil {
 			return err
 		}
 	}
 	return err
 }
 
-// BackupRows implements [verify.ClusterReader].
-func (s *Reader) BackupRows(ctx context.Context, fn func(verify.BackupRow) error) error {
+// BackupRows implements [integrity.ClusterReader].
+func (s *Reader) BackupRows(ctx context.Context, fn func(integrity.BackupRow) error) error {
 	return s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
-		var b verify.BackupRow
+		var b integrity.BackupRow
 		var hash, blob []byte
 		if err := rows.Scan(&hash, &b.Recipient, &blob, &b.Leaf); err != nil {
 			return err

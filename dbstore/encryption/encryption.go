@@ -1,10 +1,10 @@
 // Package encryption has the SQL of the encryption service: tenant keys, their names and their uses. The keys in the HSMs are rows of
-// package cluster, and their uses are counted by package uses; this package only reads those tables.
+// package cluster, and their uses are counted by package keyusage; this package only reads those tables.
 package encryption
 
 import (
 	"chancery/dbstore"
-	"chancery/dbstore/uses"
+	"chancery/dbstore/keyusage"
 )
 
 // TableSet declares the row changes that this package stores.
@@ -23,9 +23,9 @@ func TableSet() dbstore.TableSet {
 
 // Reader implements [kms.Storage].
 type Reader struct {
-	*uses.Reader
+	*keyusage.Reader
 	db *dbstore.DB
 }
 
 // NewReader returns the reader of a database or of a snapshot.
-func NewReader(db *dbstore.DB) *Reader { return &Reader{Reader: uses.NewReader(db), db: db} }
+func NewReader(db *dbstore.DB) *Reader { return &Reader{Reader: keyusage.NewReader(db), db: db} }

@@ -8,7 +8,7 @@ import (
 
 	"chancery/admin/policy"
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/dbstore"
 )
 
@@ -105,11 +105,11 @@ func (s *Reader) PolicyVersions(ctx context.Context, kind, name string) ([]polic
 		ORDER BY name, version DESC`, kind)
 }
 
-// PolicyRows implements [verify.ApprovalReader].
-func (s *Reader) PolicyRows(ctx context.Context, fn func(verify.PolicyRow) error) error {
+// PolicyRows implements [integrity.ApprovalReader].
+func (s *Reader) PolicyRows(ctx context.Context, fn func(integrity.PolicyRow) error) error {
 	docs, err := s.ActivePolicies(ctx)
 	for _, d := range docs {
-		if err := fn(verify.PolicyRow{Kind: d.Kind, Name: d.Name, Digest: d.Digest(), Leaf: d.Leaf}); err != nil {
+		if err := fn(integrity.PolicyRow{Kind: d.Kind, Name: d.Name, Digest: d.Digest(), Leaf: d.Leaf}); err != nil {
 			return err
 		}
 	}

@@ -1,5 +1,5 @@
 // Package signing has the SQL of signed files: the requests in progress, and the signatures, which are kept so that a repeated request
-// gets the same one. The quotas of signing keys are in package uses.
+// gets the same one. The quotas of signing keys are in package keyusage.
 package signing
 
 import (
@@ -15,7 +15,7 @@ import (
 	"chancery/dbstore"
 	"chancery/dbstore/internal/column"
 	"chancery/dbstore/internal/tagged"
-	"chancery/dbstore/uses"
+	"chancery/dbstore/keyusage"
 	"chancery/hsmstore/batching"
 	"chancery/internal/certfile"
 	"chancery/signing"
@@ -62,7 +62,7 @@ func beginSignature(t *dbstore.Tx, p signing.Begin, at *audit.StoredLeaf) error 
 		return err
 	}
 
-	return uses.Spend(t, batching.Spend{Quota: batching.Quota{Counter: p.Key, PerHour: p.PerHour, Total: p.Total}, Uses: 1, At: p.At})
+	return keyusage.Spend(t, batching.Spend{Quota: batching.Quota{Counter: p.Key, PerHour: p.PerHour, Total: p.Total}, Uses: 1, At: p.At})
 }
 
 // putSignature stores a signature in the place of its request.

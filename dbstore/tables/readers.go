@@ -3,7 +3,7 @@ package tables
 import (
 	"context"
 
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/ca"
 	"chancery/dbstore"
 	"chancery/dbstore/acme"
@@ -14,6 +14,7 @@ import (
 	"chancery/dbstore/inventory"
 	"chancery/dbstore/invitations"
 	"chancery/dbstore/jobs"
+	"chancery/dbstore/keyusage"
 	"chancery/dbstore/logins"
 	"chancery/dbstore/notifications"
 	"chancery/dbstore/policies"
@@ -22,7 +23,6 @@ import (
 	"chancery/dbstore/signing"
 	"chancery/dbstore/sshcerts"
 	"chancery/dbstore/users"
-	"chancery/dbstore/uses"
 	"chancery/dbstore/witnesses"
 )
 
@@ -56,7 +56,7 @@ func (r readers) Sessions(ledger sessions.Ledger) *sessions.Store {
 func (r readers) Cluster() *cluster.Reader { return cluster.NewReader(r.db) }
 
 // Uses returns the reader of the uses of keys, and of their quotas.
-func (r readers) Uses() *uses.Reader { return uses.NewReader(r.db) }
+func (r readers) Uses() *keyusage.Reader { return keyusage.NewReader(r.db) }
 
 // CA returns the reader of issuers, certificates, revocations and CRLs.
 func (r readers) CA() *certificates.Reader { return certificates.NewReader(r.db, r.cache.certificates) }
@@ -98,9 +98,9 @@ func (r readers) CAStorage() ca.Storage {
 }
 
 // VerifySource returns the readers that a verification of this database needs.
-func (r readers) VerifySource() verify.Source {
+func (r readers) VerifySource() integrity.Source {
 	ledger := ledgerAndCertificates{r.db.Ledger(), r.CA()}
-	return verify.Source{
+	return integrity.Source{
 		Ledger:       ledger,
 		Ranges:       ledger,
 		Archive:      r.db.Segments(),
@@ -124,7 +124,7 @@ type approvals struct {
 	policies *policies.Reader
 }
 
-// PolicyRows implements [verify.ApprovalReader].
-func (a approvals) PolicyRows(ctx context.Context, fn func(verify.PolicyRow) error) error {
+// PolicyRows implements [integrity.ApprovalReader].
+func (a approvals) PolicyRows(ctx context.Context, fn func(integrity.PolicyRow) error) error {
 	return a.policies.PolicyRows(ctx, fn)
 }

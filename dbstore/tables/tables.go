@@ -9,7 +9,7 @@ import (
 	"context"
 
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/dbstore"
 	"chancery/dbstore/acme"
 	"chancery/dbstore/certificates"
@@ -19,6 +19,7 @@ import (
 	"chancery/dbstore/inventory"
 	"chancery/dbstore/invitations"
 	"chancery/dbstore/jobs"
+	"chancery/dbstore/keyusage"
 	"chancery/dbstore/logins"
 	"chancery/dbstore/notifications"
 	"chancery/dbstore/policies"
@@ -27,7 +28,6 @@ import (
 	"chancery/dbstore/signing"
 	"chancery/dbstore/sshcerts"
 	"chancery/dbstore/users"
-	"chancery/dbstore/uses"
 	"chancery/dbstore/witnesses"
 )
 
@@ -40,7 +40,7 @@ func tableSets(c caches, index *inventory.Index) []dbstore.TableSet {
 		logins.TableSet(),
 		sessions.TableSet(),
 		cluster.TableSet(),
-		uses.TableSet(),
+		keyusage.TableSet(),
 		certificates.TableSet(c.certificates),
 		inventory.TableSet(index),
 		history.TableSet(),
@@ -80,8 +80,8 @@ type Store struct {
 }
 
 var (
-	_ audit.Storage      = (*Store)(nil)
-	_ verify.Snapshotter = (*Store)(nil)
+	_ audit.Storage         = (*Store)(nil)
+	_ integrity.Snapshotter = (*Store)(nil)
 )
 
 // Open is [dbstore.Open] with all stores.
@@ -120,8 +120,8 @@ func (s *Store) UserListRows(ctx context.Context) ([]audit.UserListRow, error) {
 	return s.Users().UserListRows(ctx)
 }
 
-// Snapshot implements [verify.Snapshotter].
-func (s *Store) Snapshot(ctx context.Context, fn func(verify.Source) error) error {
+// Snapshot implements [integrity.Snapshotter].
+func (s *Store) Snapshot(ctx context.Context, fn func(integrity.Source) error) error {
 	return s.db.Snapshot(ctx, func(snap *dbstore.DB) error {
 		return fn(readers{db: snap, index: s.index}.VerifySource())
 	})

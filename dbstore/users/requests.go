@@ -9,7 +9,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/dbstore"
 	"chancery/dbstore/internal/column"
 )
@@ -147,10 +147,10 @@ func (s *Reader) Votes(ctx context.Context, proposal [32]byte) (out []quorum.Vot
 	return out, err
 }
 
-// ProposalRows implements [verify.ApprovalReader].
-func (s *Reader) ProposalRows(ctx context.Context, fn func(verify.ProposalRow) error) error {
+// ProposalRows implements [integrity.ApprovalReader].
+func (s *Reader) ProposalRows(ctx context.Context, fn func(integrity.ProposalRow) error) error {
 	return s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
-		var r verify.ProposalRow
+		var r integrity.ProposalRow
 		var hash, grant []byte
 		var leaf int64
 		var grantLeaf, endLeaf sql.NullInt64
@@ -164,10 +164,10 @@ func (s *Reader) ProposalRows(ctx context.Context, fn func(verify.ProposalRow) e
 	}, "SELECT hash, leaf, state, proposal, parameters, votes, grant_hash, grant_leaf, end_leaf, result FROM proposal")
 }
 
-// VoteRows implements [verify.ApprovalReader].
-func (s *Reader) VoteRows(ctx context.Context, fn func(verify.VoteRow) error) error {
+// VoteRows implements [integrity.ApprovalReader].
+func (s *Reader) VoteRows(ctx context.Context, fn func(integrity.VoteRow) error) error {
 	return s.db.Protected().Each(ctx, func(rows *sql.Rows) error {
-		var r verify.VoteRow
+		var r integrity.VoteRow
 		var hash []byte
 		var leaf int64
 		if err := rows.Scan(&leaf, &hash, &r.Officer, &r.SPKI, &r.Decision, &r.Signature); err != nil {

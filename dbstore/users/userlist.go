@@ -111,7 +111,7 @@ func (s *Reader) firstUserList(ctx context.Context) (r quorum.UserList, err erro
 	return r, err
 }
 
-// UserListRows implements [verify.ApprovalReader].
+// UserListRows implements [integrity.ApprovalReader].
 func (s *Reader) UserListRows(ctx context.Context) ([]audit.UserListRow, error) {
 	h, err := s.UserLists(ctx)
 	if err != nil {

@@ -17,8 +17,8 @@ import (
 	"chancery/admin/workload"
 	"chancery/api/rbac"
 	"chancery/audit"
-	"chancery/ca/answer"
 	"chancery/ca/certprofile"
+	"chancery/ca/clienterror"
 	"chancery/internal/dn"
 	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
@@ -52,7 +52,7 @@ func failureOf(err error) Failure {
 	}
 
 	// SCEP signs a final refusal for any status below 500, and none of these errors is the device's fault.
-	told := answer.For(err)
+	told := clienterror.For(err)
 	if !told.Transient() {
 		return Failure{Status: http.StatusInternalServerError, Text: "the CA failed; its log has the cause"}
 	}
@@ -66,7 +66,7 @@ func failureOfRefusal(r *refusal.Error) Failure {
 		f.Text = r.Field + ": " + r.Detail
 	}
 	if f.Status == http.StatusTooManyRequests || f.Status == http.StatusServiceUnavailable {
-		f.RetryAfter = answer.Unavailable.RetryAfter()
+		f.RetryAfter = clienterror.Unavailable.RetryAfter()
 	}
 
 	return f
@@ -115,7 +115,7 @@ func (s *Service) Report(w http.ResponseWriter, r *http.Request, protocol Protoc
 		s.cfg.Log.Info("a device was refused", "id", f.ID, "why", kept.Told) // not every refusal is kept
 	} else {
 		kept.Cause = err.Error()
-		s.cfg.Log.Log(r.Context(), answer.For(err).LogLevel(), "a device was not enrolled", "id", f.ID, "err", err)
+		s.cfg.Log.Log(r.Context(), clienterror.For(err).LogLevel(), "a device was not enrolled", "id", f.ID, "err", err)
 	}
 
 	if _, err := s.cfg.Workloads.Record(r.Context(), kept); err != nil {

@@ -8,14 +8,14 @@ import (
 	"fmt"
 	"slices"
 
-	"chancery/ca/answer"
+	"chancery/ca/clienterror"
 	"chancery/ca/csr"
 )
 
 // GeneratedKeys lists the values of [Role.GenerateKey].
 func GeneratedKeys() []string { return slices.Sorted(slices.Values(csr.EveryKeyType)) }
 
-var errGenerating = answer.NewError("too many keys are being generated", answer.Busy,
+var errGenerating = clienterror.NewError("too many keys are being generated", clienterror.Busy,
 	"too many keys are being generated; try again, or send a CSR")
 
 // generate makes a key and its CSR, which has no names. An RSA key can take seconds, so only some are made at once.

@@ -4,7 +4,7 @@
 // entries of a kind that returns in a recovery are copied to the decision journal, with their rows in a [Format]. A [Replayer] turns such a
 // line into the [Change] that repeats it.
 //
-// The journal is a file, and proves nothing. The comment of package ops/recovery has the rules that every replayer must follow.
+// The journal is a file, and proves nothing. The comment of package ops/replay has the rules that every replayer must follow.
 package recoverypolicy
 
 import "chancery/audit"

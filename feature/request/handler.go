@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"chancery/admin"
-	"chancery/admin/terms"
+	"chancery/admin/approvalterms"
 	"chancery/internal/refusal"
 )
 
@@ -19,7 +19,7 @@ type Handler[P any] struct {
 	Recheck   func(ctx context.Context, p P) error
 	Obstacle  func(ctx context.Context, effort admin.Effort, p P) error
 	Overtaken func(ctx context.Context, made uint64, p P) error
-	Terms     func(ctx context.Context, p P) (terms.Terms, error)
+	Terms     func(ctx context.Context, p P) (approvalterms.Terms, error)
 	Execute   func(ctx context.Context, g *admin.Grant, p P) (result any, err error)
 }
 
@@ -113,10 +113,10 @@ func (b bound[P]) obstacle(ctx context.Context, effort admin.Effort, parameters 
 	return b.handler.Obstacle(ctx, effort, p)
 }
 
-func (b bound[P]) terms(ctx context.Context, parameters []byte) (terms.Terms, error) {
+func (b bound[P]) terms(ctx context.Context, parameters []byte) (approvalterms.Terms, error) {
 	p, err := b.request.Decode(parameters)
 	if err != nil {
-		return terms.Terms{}, refusal.New(refusal.BadProposal, "parameters", "%v", err)
+		return approvalterms.Terms{}, refusal.New(refusal.BadProposal, "parameters", "%v", err)
 	}
 	return b.handler.Terms(ctx, p)
 }

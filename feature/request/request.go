@@ -9,7 +9,7 @@ import (
 	"fmt"
 
 	"chancery/admin"
-	"chancery/admin/terms"
+	"chancery/admin/approvalterms"
 	"chancery/audit"
 )
 
@@ -25,13 +25,13 @@ type Request[P any] struct {
 	// Effect is needed by a request that changes policies, or brings keys or CAs, so that it changes their signing limits too.
 	Effect func(P) (Effect, error)
 	// CheckTerms refuses terms that approve something else than the parameters ask for. It may be nil.
-	CheckTerms func(P, terms.Terms) error
+	CheckTerms func(P, approvalterms.Terms) error
 }
 
 // Decode reads parameters, without their terms.
 func (r Request[P]) Decode(parameters []byte) (P, error) {
 	if r.Read != nil {
-		return r.Read(terms.Without(parameters))
+		return r.Read(approvalterms.Without(parameters))
 	}
 	return admin.DecodeParameters[P](parameters)
 }
@@ -58,7 +58,7 @@ func (r Request[P]) derive(parameters []byte) ([]string, error) {
 	}
 
 	// Officers sign the terms too, so terms that cannot be shown make the request unreadable.
-	t, err := terms.Of(r.Name, parameters)
+	t, err := approvalterms.Of(r.Name, parameters)
 	if err != nil {
 		return nil, err
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/device"
 )
 
@@ -17,7 +17,7 @@ func TestPackLabelWithEveryPurpose(t *testing.T) {
 	name := start + strings.Repeat("x", device.VendorOf("libkmsp11.so", "", "").Hints.NameLength-len(start))
 	id := bytes.Repeat([]byte{0xfb}, 16)
 
-	for purpose := base.Purpose(1); purpose <= base.LastPurpose; purpose++ {
+	for purpose := logformat.Purpose(1); purpose <= logformat.LastPurpose; purpose++ {
 		label := device.PackLabel(purpose.String(), name, id)
 		if !acceptedByGoogle.MatchString(label) {
 			t.Errorf("PackLabel = %q, want a match of %s", label, acceptedByGoogle)

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 )
 
 // Behind a signer, records of [KindDetails] precede each record of [KindIntent], and say what was signed. They have the text of
@@ -33,7 +33,7 @@ type Details struct {
 func (d Details) Records() (records []Record) {
 	numbers := binary.BigEndian.AppendUint64(nil, uint64(d.Time.UnixMicro()))
 	numbers = binary.BigEndian.AppendUint64(numbers, d.Shard)
-	text := base.EncodeList(numbers, []byte(d.KeyName), []byte(d.Kind), []byte(d.Serial), []byte(strings.Join(d.Names, "\n")),
+	text := logformat.EncodeList(numbers, []byte(d.KeyName), []byte(d.Kind), []byte(d.Serial), []byte(strings.Join(d.Names, "\n")),
 		d.Digests, d.Approval, strconv.AppendBool(nil, d.ByRoot))
 
 	for chunk := range slices.Chunk(text, detailsPerRecord) {
@@ -49,7 +49,7 @@ func (d Details) Records() (records []Record) {
 
 // parseDetails returns the zero value if there are none.
 func parseDetails(text []byte) (d Details) {
-	items, _ := base.ParseList(slices.Clone(text))
+	items, _ := logformat.ParseList(slices.Clone(text))
 	if len(items) < 8 || len(items[0]) != 16 {
 		return d
 	}

@@ -5,7 +5,7 @@ import (
 
 	"chancery/admin/quorum"
 	"chancery/admin/signlimit"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 )
 
 // Approval is the authority under which a ceremony process works: the acts that it is asked to perform, the officers' signed approval of
@@ -46,7 +46,7 @@ type Delivery struct {
 }
 
 // NewUserListChain starts at the user list of entry 0, whose digest is first.
-func NewUserListChain(ledger base.LedgerID, first [32]byte, changes []quorum.UserListChange) UserListChain {
+func NewUserListChain(ledger logformat.LedgerID, first [32]byte, changes []quorum.UserListChange) UserListChain {
 	return UserListChain{Ledger: hex.EncodeToString(ledger[:]), UserList: hex.EncodeToString(first[:]), Changes: changes}
 }
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/device"
 )
 
@@ -60,14 +60,14 @@ type InitToken struct {
 
 // KeyObject describes a key that is to be generated, copied or imported.
 type KeyObject struct {
-	ID         KeyID        `json:"id"`
-	Name       string       `json:"name"`
-	Purpose    base.Purpose `json:"purpose"`
-	Algorithm  string       `json:"algorithm"`
-	Subject    []byte       `json:"subject,omitempty"`
-	SPKI       []byte       `json:"spki,omitempty"`
-	Replicable bool         `json:"replicable"`
-	Act        string       `json:"act"` // the act that allows its generation
+	ID         KeyID             `json:"id"`
+	Name       string            `json:"name"`
+	Purpose    logformat.Purpose `json:"purpose"`
+	Algorithm  string            `json:"algorithm"`
+	Subject    []byte            `json:"subject,omitempty"`
+	SPKI       []byte            `json:"spki,omitempty"`
+	Replicable bool              `json:"replicable"`
+	Act        string            `json:"act"` // the act that allows its generation
 }
 
 // Label returns the key's CKA_LABEL.

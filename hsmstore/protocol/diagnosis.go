@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 )
 
 // Frames between package doctor and the diagnosis process. After the first frame, only the process sends any.
@@ -46,10 +46,10 @@ const TokenInUse = "IN_USE"
 
 // NamedKey is an enrolled key that the diagnosis looks for on the token.
 type NamedKey struct {
-	Name     string       `json:"name"`
-	Purpose  base.Purpose `json:"purpose"`
-	Pin      PinnedKey    `json:"pin"`
-	Labelled bool         `json:"labelled,omitempty"` // its label must match this name and purpose
+	Name     string            `json:"name"`
+	Purpose  logformat.Purpose `json:"purpose"`
+	Pin      PinnedKey         `json:"pin"`
+	Labelled bool              `json:"labelled,omitempty"` // its label must match this name and purpose
 }
 
 // Announcement is sent before each call into the module, so that the parent knows which call crashed or hung.

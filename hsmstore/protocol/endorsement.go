@@ -9,7 +9,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 )
 
 // Users encrypt their shares of a PIN, and keys that they import, to a public key that a ceremony process has made. The server relays it,
@@ -32,7 +32,7 @@ func UseForShares(of PINOf) string { return of.Label() + "-shares" }
 
 // digest returns H("offered-key", list of use, member, minutes in decimal and SPKI).
 func (k OfferedKey) digest() []byte {
-	sum := base.Digest("offered-key", base.EncodeList([]byte(k.Use), []byte(k.HSM), []byte(strconv.Itoa(k.Minutes)), k.SPKI))
+	sum := logformat.Digest("offered-key", logformat.EncodeList([]byte(k.Use), []byte(k.HSM), []byte(strconv.Itoa(k.Minutes)), k.SPKI))
 	return sum[:]
 }
 

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"chancery/admin/quorum"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/protocol/keyalg"
 )
 
@@ -33,15 +33,17 @@ type Exported struct {
 
 // userPurposes are the purposes of keys that belong to the CA's users, which officers may export. The checkpoint keys are neither among
 // these purposes nor among the purposes of [IsCAPurpose], and so never leave: they make changes to the audit log detectable (promise P9).
-var userPurposes = []base.Purpose{
-	base.PurposeDocument, base.PurposeCode, base.PurposeOpenPGP, base.PurposeDigest, base.PurposeSecret, base.PurposeEncryption,
-	base.PurposeDecrypt,
+var userPurposes = []logformat.Purpose{
+	logformat.PurposeDocument, logformat.PurposeCode, logformat.PurposeOpenPGP, logformat.PurposeDigest,
+	logformat.PurposeSecret, logformat.PurposeEncryption,
+	logformat.PurposeDecrypt,
 }
 
 // IsCAPurpose reports whether everybody who trusts the CA relies on keys of a purpose.
-func IsCAPurpose(p base.Purpose) bool {
-	return slices.Contains(
-		[]base.Purpose{base.PurposeIssuer, base.PurposeOCSP, base.PurposeTimestamp, base.PurposeSSHUser, base.PurposeSSHHost}, p)
+func IsCAPurpose(p logformat.Purpose) bool {
+	return slices.Contains([]logformat.Purpose{
+		logformat.PurposeIssuer, logformat.PurposeOCSP, logformat.PurposeTimestamp, logformat.PurposeSSHUser, logformat.PurposeSSHHost,
+	}, p)
 }
 
 // Act returns the act that a grant must list.
@@ -58,7 +60,7 @@ func (e Export) Hashes() []OAEPHash {
 // are asked, and the ceremony process again.
 func (e Export) Check() (modulus []byte, err error) {
 	ofCA := IsCAPurpose(e.Key.Purpose)
-	symmetric := e.Key.Purpose == base.PurposeSecret || e.Key.Purpose == base.PurposeEncryption
+	symmetric := e.Key.Purpose == logformat.PurposeSecret || e.Key.Purpose == logformat.PurposeEncryption
 	switch {
 	case ofCA && !e.CAKeys:
 		return nil, fmt.Errorf("name: key %s is for %s and never leaves the HSMs, unless the server has hsm.export_ca_keys: true",

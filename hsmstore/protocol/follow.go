@@ -2,7 +2,7 @@ package protocol
 
 import (
 	"chancery/admin/quorum"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 )
 
 // Entries are the next entries of the audit log, as the server shows them to a signer. Package follower checks them.
@@ -27,8 +27,8 @@ type Start struct {
 	Delivery
 
 	// Tree ends before every open intent and every request that can still be used, so the signer reads their entries itself.
-	Tree base.Tree `json:"tree"`
-	Size uint64    `json:"size"` // of the audit log; the delivery has all decisions up to there
+	Tree logformat.Tree `json:"tree"`
+	Size uint64         `json:"size"` // of the audit log; the delivery has all decisions up to there
 
 	Lost        uint64       `json:"-"`                     // the first entry that a recovery has given up; 0: none
 	Roots       [][32]byte   `json:"roots"`                 // SHA-256 of the SPKI of each

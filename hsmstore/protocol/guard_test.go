@@ -12,7 +12,7 @@ import (
 	"slices"
 	"testing"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/protocol"
 	"chancery/test/kit/expect"
 )
@@ -61,19 +61,19 @@ func TestServerCannotChooseAnotherSerialNumber(t *testing.T) {
 }
 
 func TestRoleLimitsThePurposesOfKeys(t *testing.T) {
-	for role, allowed := range map[protocol.Role][]base.Purpose{
-		protocol.RoleCheckpoint: {base.PurposeCheckpoint, base.PurposeProbe},
-		protocol.RoleOffline:    {base.PurposeIssuer, base.PurposeProbe},
+	for role, allowed := range map[protocol.Role][]logformat.Purpose{
+		protocol.RoleCheckpoint: {logformat.PurposeCheckpoint, logformat.PurposeProbe},
+		protocol.RoleOffline:    {logformat.PurposeIssuer, logformat.PurposeProbe},
 		"unknown":               nil,
 	} {
-		for purpose := range base.LastPurpose + 1 {
+		for purpose := range logformat.LastPurpose + 1 {
 			expect.Equal(t, fmt.Sprintf("whether %s may hold %s", role, purpose), role.MayHold(purpose), slices.Contains(allowed, purpose))
 		}
 	}
 }
 
 func TestExportRefusesProtectedKeysAndWeakWrappingKeys(t *testing.T) {
-	check := func(purpose base.Purpose, caKeys bool, bits uint, exponent int) error {
+	check := func(purpose logformat.Purpose, caKeys bool, bits uint, exponent int) error {
 		spki, err := x509.MarshalPKIXPublicKey(&rsa.PublicKey{N: new(big.Int).Lsh(big.NewInt(1), bits-1), E: exponent})
 		if err != nil {
 			t.Fatal(err)
@@ -84,18 +84,20 @@ func TestExportRefusesProtectedKeysAndWeakWrappingKeys(t *testing.T) {
 		return err
 	}
 
-	ofCA := []base.Purpose{base.PurposeIssuer, base.PurposeOCSP, base.PurposeTimestamp, base.PurposeSSHUser, base.PurposeSSHHost}
+	ofCA := []logformat.Purpose{
+		logformat.PurposeIssuer, logformat.PurposeOCSP, logformat.PurposeTimestamp, logformat.PurposeSSHUser, logformat.PurposeSSHHost,
+	}
 	for _, p := range ofCA {
 		expect.Outcome(t, p.String()+" with the setting", check(p, true, 2048, 65537), "")
 		expect.Error(t, p.String(), check(p, false, 2048, 65537), "hsm.export_ca_keys")
 	}
-	for _, p := range []base.Purpose{base.PurposeCheckpoint, base.PurposeProbe, base.PurposeEnvelope} {
+	for _, p := range []logformat.Purpose{logformat.PurposeCheckpoint, logformat.PurposeProbe, logformat.PurposeEnvelope} {
 		expect.Error(t, p.String(), check(p, true, 2048, 65537), "never leaves")
 	}
 
-	expect.Error(t, "2047 bits", check(base.PurposeCode, false, 2047, 65537), "wrapping_key")
-	expect.Error(t, "4097 bits", check(base.PurposeCode, false, 4097, 65537), "wrapping_key")
-	expect.Error(t, "exponent 3", check(base.PurposeCode, false, 2048, 3), "wrapping_key")
+	expect.Error(t, "2047 bits", check(logformat.PurposeCode, false, 2047, 65537), "wrapping_key")
+	expect.Error(t, "4097 bits", check(logformat.PurposeCode, false, 4097, 65537), "wrapping_key")
+	expect.Error(t, "exponent 3", check(logformat.PurposeCode, false, 2048, 3), "wrapping_key")
 }
 
 func TestOnlyMarkedCheckpointAndProbeKeysAreCandidates(t *testing.T) {

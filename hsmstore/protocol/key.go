@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 )
 
 // KeyID is the CKA_ID of a key: 16 bytes, the same on every HSM.
@@ -27,13 +27,13 @@ type Adopted struct {
 // PinnedKey identifies a key and its public half, as the database has them. The signing worker uses Purpose and Subject only where the
 // token cannot bind the key to them, and then checks them against the token's state log.
 type PinnedKey struct {
-	ID        KeyID        `json:"id"`
-	Name      string       `json:"name,omitempty"`
-	SPKI      []byte       `json:"spki"`
-	Algorithm string       `json:"algorithm"`
-	Adopted   *Adopted     `json:"adopted,omitempty"`
-	Purpose   base.Purpose `json:"purpose,omitempty"`
-	Subject   []byte       `json:"subject,omitempty"`
+	ID        KeyID             `json:"id"`
+	Name      string            `json:"name,omitempty"`
+	SPKI      []byte            `json:"spki"`
+	Algorithm string            `json:"algorithm"`
+	Adopted   *Adopted          `json:"adopted,omitempty"`
+	Purpose   logformat.Purpose `json:"purpose,omitempty"`
+	Subject   []byte            `json:"subject,omitempty"`
 }
 
 // AcceptedWeaknesses lists the attributes in which this key may be weaker than our own. The officers accept them for an adopted key, and
@@ -105,23 +105,23 @@ func Weaknesses(snapshot, accepted []string) (out []string) {
 }
 
 // KeyLabel binds purpose and name to a key: chancery:<purpose>:<name> in CKA_LABEL.
-func KeyLabel(purpose base.Purpose, name string) string {
+func KeyLabel(purpose logformat.Purpose, name string) string {
 	return "chancery:" + purpose.String() + ":" + name
 }
 
 // IsIssuerLabel reports whether a label is that of a CA's key.
 func IsIssuerLabel(label string) bool {
 	purpose, err := LabelPurpose(label)
-	return err == nil && purpose == base.PurposeIssuer
+	return err == nil && purpose == logformat.PurposeIssuer
 }
 
 // LabelPurpose returns the purpose that a [KeyLabel] binds.
-func LabelPurpose(label string) (base.Purpose, error) {
+func LabelPurpose(label string) (logformat.Purpose, error) {
 	purpose, _, ours := ParseLabel(label)
 	if !ours {
 		return 0, fmt.Errorf("label %q does not bind a purpose", label)
 	}
-	return base.ParsePurpose(purpose)
+	return logformat.ParsePurpose(purpose)
 }
 
 // ParseLabel parses the label of a key that was generated here.
@@ -145,7 +145,7 @@ func NewKeyID(name string) (id KeyID) {
 func (o KeyObject) HasOwnID() bool { return bytes.Equal(o.ID[8:], nameMark(o.ID[:8], o.Name)) }
 
 func nameMark(random []byte, name string) []byte {
-	sum := base.Digest("key-id", slices.Concat(random, []byte(name)))
+	sum := logformat.Digest("key-id", slices.Concat(random, []byte(name)))
 	return sum[:8]
 }
 
@@ -164,7 +164,7 @@ func (o TokenObject) IsCandidate() bool {
 		return false
 	}
 	purpose, _ := LabelPurpose(o.Label) // zero if it has none
-	checkpointOrProbe := purpose == base.PurposeCheckpoint || purpose == base.PurposeProbe
+	checkpointOrProbe := purpose == logformat.PurposeCheckpoint || purpose == logformat.PurposeProbe
 	if !checkpointOrProbe || o.Class == "secret-key" {
 		return false
 	}
@@ -173,6 +173,6 @@ func (o TokenObject) IsCandidate() bool {
 }
 
 func candidateMark(random []byte) []byte {
-	sum := base.Digest("candidate", random)
+	sum := logformat.Digest("candidate", random)
 	return sum[:8]
 }

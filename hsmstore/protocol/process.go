@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"chancery/admin/quorum"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/journal"
 )
 
@@ -69,7 +69,7 @@ func ExitError(code int) error {
 	case ExitKeeper:
 		return ErrNoKeeper
 	case ExitDiskFull:
-		return fmt.Errorf("%w: %w", ErrDied, base.ErrDiskFull)
+		return fmt.Errorf("%w: %w", ErrDied, logformat.ErrDiskFull)
 	}
 
 	return ErrDied

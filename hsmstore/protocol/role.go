@@ -1,6 +1,6 @@
 package protocol
 
-import "chancery/audit/base"
+import "chancery/audit/logformat"
 
 // Role restricts which keys an HSM may hold. The token's state log records it, so that it cannot be lifted by a change of the configuration
 // file.
@@ -17,14 +17,14 @@ const (
 )
 
 // MayHold reports whether an HSM of the role may have keys of a purpose.
-func (r Role) MayHold(p base.Purpose) bool {
+func (r Role) MayHold(p logformat.Purpose) bool {
 	switch r {
 	case RoleAll:
 		return true
 	case RoleCheckpoint:
-		return p == base.PurposeCheckpoint || p == base.PurposeProbe
+		return p == logformat.PurposeCheckpoint || p == logformat.PurposeProbe
 	case RoleOffline:
-		return p == base.PurposeIssuer || p == base.PurposeProbe
+		return p == logformat.PurposeIssuer || p == logformat.PurposeProbe
 	}
 	return false
 }

@@ -9,7 +9,7 @@ import (
 
 	"chancery/audit"
 	"chancery/audit/archive"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 )
 
 // An archive segment is held in memory, so it ends at one of these limits.
@@ -42,7 +42,7 @@ func (a *Archiver) addSegment(ctx context.Context, newest archive.Segment) (adde
 	}
 
 	// 1. The copy. A crash leaves files that nothing refers to; the next attempt usually writes the same ones.
-	summary, err := verify.Summarize(c)
+	summary, err := integrity.Summarize(c)
 	if err != nil {
 		return false, err
 	}
@@ -104,7 +104,7 @@ func (a *Archiver) readVerified(ctx context.Context, r archive.Record) (*archive
 	if err != nil {
 		return nil, err
 	}
-	return c, verify.CheckCopy(ctx, a.Tree, head.Size, r, c)
+	return c, integrity.CheckCopy(ctx, a.Tree, head.Size, r, c)
 }
 
 // oldEntries returns the entries of the next archive segment, or nil if it is not due. An archive segment that is not full waits for

@@ -6,7 +6,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/ca"
 	"chancery/ca/adopt"
-	"chancery/ca/keyless"
+	"chancery/ca/lostissuer"
 	"chancery/feature"
 	"chancery/feature/request"
 	"chancery/hsmstore"
@@ -89,11 +89,11 @@ func (m *Manifest) Stock() feature.Stock {
 }
 
 // KeylessAfterRestore returns the CAs that this restore cannot recover, then the CAs that earlier restores could not recover.
-func (m *Manifest) KeylessAfterRestore() (out []keyless.Record) {
+func (m *Manifest) KeylessAfterRestore() (out []lostissuer.Record) {
 	_, lost := m.RestorableIssuers()
 	for _, i := range m.RestoredIssuers {
 		if slices.Contains(lost, i.Name) {
-			out = append(out, keyless.Record{Name: i.Name, Certificate: i.DER, CRLs: i.CRLs()})
+			out = append(out, lostissuer.Record{Name: i.Name, Certificate: i.DER, CRLs: i.CRLs()})
 		}
 	}
 	return append(out, m.Keyless...)

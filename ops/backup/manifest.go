@@ -18,7 +18,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/adopt"
-	"chancery/ca/keyless"
+	"chancery/ca/lostissuer"
 	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/internal/certfile"
@@ -50,8 +50,8 @@ type Document struct {
 
 	Replacement []byte `json:"replacement,omitempty"` // the newest OpReplace leaf, whose key signs the checkpoints
 
-	Keyless []keyless.Record  `json:"keyless_issuers,omitempty"` // the CAs that an earlier restore could not recover
-	Blocked []manifestBlocked `json:"blocked_keys,omitempty"`
+	Keyless []lostissuer.Record `json:"keyless_issuers,omitempty"` // the CAs that an earlier restore could not recover
+	Blocked []manifestBlocked   `json:"blocked_keys,omitempty"`
 
 	Policies        []manifestPolicy         `json:"policies,omitempty"`         // in force
 	ServiceAccounts []manifestServiceAccount `json:"service_accounts,omitempty"` // with access
@@ -353,7 +353,7 @@ func (m *Manifest) decodeContents() error {
 		m.RestoredIssuers = append(m.RestoredIssuers, r)
 	}
 
-	if _, err := keyless.Load(m.Keyless); err != nil {
+	if _, err := lostissuer.Load(m.Keyless); err != nil {
 		return err
 	}
 

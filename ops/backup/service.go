@@ -14,9 +14,9 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/ca"
-	"chancery/ca/keyless"
+	"chancery/ca/lostissuer"
 	"chancery/ca/revocation"
 	"chancery/feature"
 	"chancery/hsmstore"
@@ -32,7 +32,7 @@ type Service struct {
 	Publisher   *revocation.Publisher
 	Ledger      *audit.Ledger
 	Checkpoints *audit.Checkpointer
-	Keyless     keyless.Issuers
+	Keyless     lostissuer.Issuers
 	Rows        Rows
 
 	// All features of the program, whether they are on or not, and what reads their rows.
@@ -114,7 +114,7 @@ type Storage interface {
 	CRLBytes(ctx context.Context, issuer [32]byte, shard uint64, delta bool) ([]byte, error)
 	BlockedKeys(ctx context.Context, before uint64, limit int) ([]ca.BlockedKey, error)
 	// ListedRevocations calls fn for each revocation whose leaf is below size, and that CRLs list at a time.
-	ListedRevocations(ctx context.Context, size uint64, at time.Time, fn func(verify.RevocationRow) error) error
+	ListedRevocations(ctx context.Context, size uint64, at time.Time, fn func(integrity.RevocationRow) error) error
 }
 
 // Manifest writes a manifest's hash into the audit log and returns the manifest with its proof.
@@ -306,7 +306,7 @@ func (s Rows) manifestIssuers(ctx context.Context) ([]manifestIssuer, error) {
 // writeRevocations lists the revocations of the entries below size, for when no HSM could put the last revocations on a CRL.
 func (s Rows) writeRevocations(ctx context.Context, m *Document, size uint64) error {
 	byIssuer := map[[32]byte][]manifestRevocation{}
-	err := s.Storage.ListedRevocations(ctx, size, m.Made, func(r verify.RevocationRow) error {
+	err := s.Storage.ListedRevocations(ctx, size, m.Made, func(r integrity.RevocationRow) error {
 		byIssuer[r.Issuer] = append(byIssuer[r.Issuer], manifestRevocation{r.Serial, r.Shard, r.Reason, r.At, r.Since})
 		return nil
 	})

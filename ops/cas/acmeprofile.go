@@ -90,7 +90,7 @@ func (r acmeProfileStep) changes(all adminapi.PolicyList) (out []policy.Change, 
 
 	profiles := map[string]string{r.Name: r.Description}
 	maps.Copy(profiles, p.Profiles)
-	if text, err = withHSMs(text, map[string]any{"profiles": profiles}); err != nil {
+	if text, err = withMembers(text, map[string]any{"profiles": profiles}); err != nil {
 		return nil, err
 	}
 
@@ -99,9 +99,9 @@ func (r acmeProfileStep) changes(all adminapi.PolicyList) (out []policy.Change, 
 
 // profile returns the profile as it is to be, or nil if it is in force. In an existing profile, only the keys are changed.
 func (r acmeProfileStep) profile(all adminapi.PolicyList, like string) (jsontext.Value, error) {
-	hsms := map[string]any{}
+	members := map[string]any{}
 	if r.Keys != nil {
-		hsms["keys"] = r.Keys
+		members["keys"] = r.Keys
 	}
 
 	text := documentIn(all, ca.ProfilePolicy, r.Name)
@@ -120,11 +120,11 @@ func (r acmeProfileStep) profile(all adminapi.PolicyList, like string) (jsontext
 		if text = documentIn(all, ca.ProfilePolicy, like); text == nil {
 			return nil, fmt.Errorf("like: there is no profile %s; chancery profile list shows them", like)
 		}
-		hsms["issuers"] = []string{r.Issuer}
-		hsms["description"] = r.Description
+		members["issuers"] = []string{r.Issuer}
+		members["description"] = r.Description
 	}
 
-	text, err := withHSMs(text, hsms)
+	text, err := withMembers(text, members)
 	if err != nil {
 		return nil, err
 	}
@@ -149,20 +149,20 @@ func documentIn(all adminapi.PolicyList, kind, name string) jsontext.Value {
 	return nil
 }
 
-// withHSMs returns a document in which some members are replaced.
-func withHSMs(document jsontext.Value, hsms map[string]any) (jsontext.Value, error) {
+// withMembers returns a document in which some members are replaced.
+func withMembers(document jsontext.Value, members map[string]any) (jsontext.Value, error) {
 	var old map[string]jsontext.Value
 	if err := json.Unmarshal(document, &old); err != nil {
 		return nil, err
 	}
 
 	for name, value := range old {
-		if _, replaced := hsms[name]; !replaced {
-			hsms[name] = value
+		if _, replaced := members[name]; !replaced {
+			members[name] = value
 		}
 	}
 
-	text, err := json.Marshal(hsms)
+	text, err := json.Marshal(members)
 	if err != nil {
 		return nil, err
 	}

@@ -13,7 +13,7 @@ import (
 	"chancery/api"
 	"chancery/audit"
 	"chancery/ca"
-	"chancery/ca/drill"
+	"chancery/ca/firedrill"
 	"chancery/ca/renewal"
 	"chancery/feature"
 	"chancery/hsmstore"
@@ -24,7 +24,7 @@ import (
 // is looked up.
 type Drills struct {
 	planner  Planner
-	examiner *drill.Service
+	examiner *firedrill.Service
 	records  Records
 	log      *slog.Logger
 	alone    chan struct{} // held while certificates are examined: one drill at a time
@@ -52,7 +52,7 @@ type Records struct {
 }
 
 // NewDrills returns the drills of one node. Background drills start once Run is called.
-func NewDrills(planner Planner, examiner *drill.Service, records Records, log *slog.Logger) *Drills {
+func NewDrills(planner Planner, examiner *firedrill.Service, records Records, log *slog.Logger) *Drills {
 	return &Drills{
 		planner:  planner,
 		examiner: examiner,
@@ -205,14 +205,14 @@ func (d *Drills) Drill(ctx context.Context, r DrillRequest) (*ca.ReportRecord, e
 		return nil, err
 	}
 
-	report := &drill.Report{
+	report := &firedrill.Report{
 		Issuer:    r.Issuer,
 		Successor: plan.New,
 		By:        r.By,
 		Reason:    r.Reason,
 		Begun:     time.Now().UTC().Truncate(time.Second),
 		Rehearsal: true,
-		Steps:     []drill.Step{},
+		Steps:     []firedrill.Step{},
 	}
 
 	toll, err := d.examiner.Drill(ctx, r.Issuer, plan.New, func(n int) {
@@ -224,14 +224,14 @@ func (d *Drills) Drill(ctx context.Context, r DrillRequest) (*ca.ReportRecord, e
 	report.Toll = *toll
 
 	for _, s := range plan.Steps {
-		report.Steps = append(report.Steps, drill.Step{What: s.What, State: s.State})
+		report.Steps = append(report.Steps, firedrill.Step{What: s.What, State: s.State})
 	}
 
 	old, _ := h.Issuer(r.Issuer)
 	if _, made := h.Issuer(plan.New); made || old.Revoked {
 		report.Rehearsal = false
 	}
-	report.Pace = drill.PaceOf(toll.Certificates, d.rate(old.Key))
+	report.Pace = firedrill.PaceOf(toll.Certificates, d.rate(old.Key))
 	if report.Entries, err = d.entries(ctx, h, old, plan.New); err != nil {
 		return nil, err
 	}
@@ -263,8 +263,8 @@ const (
 )
 
 // entries returns what the audit log says of a replacement since the successor was generated.
-func (d *Drills) entries(ctx context.Context, h *Snapshot, old api.Issuer, to string) (out []drill.Entry, err error) {
-	out = []drill.Entry{}
+func (d *Drills) entries(ctx context.Context, h *Snapshot, old api.Issuer, to string) (out []firedrill.Entry, err error) {
+	out = []firedrill.Entry{}
 	next, ok := h.Issuer(to)
 	if !ok {
 		return out, nil
@@ -282,7 +282,7 @@ func (d *Drills) entries(ctx context.Context, h *Snapshot, old api.Issuer, to st
 
 	add := func(f audit.Found) {
 		text := func(t audit.Tag) string { b, _ := f.Leaf.Get(t); return audit.Text(string(b), 200) }
-		e := drill.Entry{
+		e := firedrill.Entry{
 			Index: f.Index,
 			Time:  f.Leaf.Time,
 			What:  f.Leaf.Op.String(),
@@ -326,7 +326,7 @@ func (d *Drills) entries(ctx context.Context, h *Snapshot, old api.Issuer, to st
 		})
 	}
 
-	slices.SortFunc(out, func(a, b drill.Entry) int { return int(int64(a.Index) - int64(b.Index)) })
+	slices.SortFunc(out, func(a, b firedrill.Entry) int { return int(int64(a.Index) - int64(b.Index)) })
 	return out, err
 }
 

@@ -8,7 +8,7 @@ import (
 
 	"chancery/api"
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol"
 	"chancery/internal/event"
@@ -29,7 +29,7 @@ func stopHSMs(f *facts, why error) {
 	}
 
 	f.Issuers[issuing].Halted = true
-	f.Alarms = []verify.Alarm{{Promise: "P9", Err: verify.ErrOverdue}, {Promise: "P4", Err: verify.ErrOverdue}}
+	f.Alarms = []integrity.Alarm{{Promise: "P9", Err: integrity.ErrOverdue}, {Promise: "P4", Err: integrity.ErrOverdue}}
 }
 
 func TestOneCauseGivesOneFinding(t *testing.T) {
@@ -53,7 +53,7 @@ func TestOneCauseGivesOneFinding(t *testing.T) {
 			f.Protection.Unchecked = audit.ErrUnavailable
 			f.Archive.Stopped = audit.ErrUnavailable
 			f.Sets = []sets.State{{Name: "osaka", Err: audit.ErrUnavailable}}
-			f.Alarms = []verify.Alarm{{Promise: "sweep", Err: audit.ErrUnavailable}}
+			f.Alarms = []integrity.Alarm{{Promise: "sweep", Err: audit.ErrUnavailable}}
 		}, "database database!", "Check the database"},
 		"database back after an outage": {func(f *facts) {
 			f.Archive.Stopped = audit.ErrUnavailable
@@ -65,11 +65,11 @@ func TestOneCauseGivesOneFinding(t *testing.T) {
 		}, "disk-full journal!", "Free up space"},
 		"a certificate's row lost": {func(f *facts) {
 			f.Protection.Damaged = []string{"certificate", "inventory"}
-			f.Alarms = []verify.Alarm{{Promise: "P3", Index: 3, Table: "certificate", Closed: true, OnlyRows: true}}
+			f.Alarms = []integrity.Alarm{{Promise: "P3", Index: 3, Table: "certificate", Closed: true, OnlyRows: true}}
 		}, "ledger-closed P3 entry 3!", "chancery audit repair --key FILE"},
 		"audit log closed": {func(f *facts) {
 			f.Unwritten = audit.ErrUnavailable
-			f.Alarms = []verify.Alarm{{Promise: "P9", Index: 3, Closed: true}}
+			f.Alarms = []integrity.Alarm{{Promise: "P9", Index: 3, Closed: true}}
 		}, "ledger-closed P9 entry 3!", "chancery audit verify"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -85,8 +85,8 @@ func TestOneCauseGivesOneFinding(t *testing.T) {
 
 func TestAnOutageHidesNothingThatOutlastsIt(t *testing.T) {
 	for want, change := range map[string]func(f *facts){
-		"crl-wrong P4 entry 7!":   func(f *facts) { f.Alarms = []verify.Alarm{{Promise: "P4", Index: 7}} },
-		"ledger-alarm P9 entry 7": func(f *facts) { f.Alarms = []verify.Alarm{{Promise: "P9", Index: 7}} },
+		"crl-wrong P4 entry 7!":   func(f *facts) { f.Alarms = []integrity.Alarm{{Promise: "P4", Index: 7}} },
+		"ledger-alarm P9 entry 7": func(f *facts) { f.Alarms = []integrity.Alarm{{Promise: "P9", Index: 7}} },
 		"database-rows database!": func(f *facts) { f.Protection.Damaged = []string{"policy"} },
 		"database database!":      func(f *facts) { f.Unwritten = audit.ErrUnavailable },
 		"hsm-down beta":           func(f *facts) { f.HSMs[1].State = hsmstore.Fenced },
@@ -120,7 +120,7 @@ func TestProgramsStillGetTheConsequences(t *testing.T) {
 
 func TestAlarmIsDescribedWithoutItsPromise(t *testing.T) {
 	f := sound(year)
-	f.Alarms = []verify.Alarm{{Promise: "P3", Index: 7, What: "a row is missing"}}
+	f.Alarms = []integrity.Alarm{{Promise: "P3", Index: 7, What: "a row is missing"}}
 	expect.Equal(t, "the text", f.report().Findings[0].Text, "The audit log has an alarm: entry 7: a row is missing")
 }
 
@@ -133,14 +133,14 @@ func TestLossesBeginWithWarningsAndTheLastRecovery(t *testing.T) {
 func TestLostCertificateHidesNoOtherDamagedTable(t *testing.T) {
 	f := sound(year)
 	f.Protection.Damaged = []string{"certificate", "machine"}
-	f.Alarms = []verify.Alarm{{Promise: "P3", Index: 3, Table: "certificate", Closed: true, OnlyRows: true}}
+	f.Alarms = []integrity.Alarm{{Promise: "P3", Index: 3, Table: "certificate", Closed: true, OnlyRows: true}}
 	expect.Contains(t, "the causes", found(&health.Report{Findings: f.report().Causes()}), "database-rows")
 }
 
 func TestLostCertificateNamesTheTablesThatSomebodyChanged(t *testing.T) {
 	f := sound(year)
 	f.Protection.Damaged = []string{"certificate", "inventory"}
-	f.Alarms = []verify.Alarm{{Promise: "P3", Index: 3, What: "a row is missing", Table: "certificate", Closed: true, OnlyRows: true}}
+	f.Alarms = []integrity.Alarm{{Promise: "P3", Index: 3, What: "a row is missing", Table: "certificate", Closed: true, OnlyRows: true}}
 
 	causes := f.report().Causes()
 	expect.Equal(t, "the number of causes", len(causes), 1)

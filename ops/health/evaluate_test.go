@@ -15,9 +15,9 @@ import (
 	"chancery/admin/patterns"
 	"chancery/admin/requesters"
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/ca"
-	"chancery/ca/keyless"
+	"chancery/ca/lostissuer"
 	"chancery/ca/revocation"
 	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
@@ -138,7 +138,7 @@ func lostRoot(f *facts, left time.Duration) *health.Issuer {
 	below := issuer("below", 5*year, f.Now)
 	below.Parent, below.Key = "below", "issuing"
 	last := map[uint64]*revocation.Published{0: {NextUpdate: f.Now.Add(left)}}
-	below.Keyless = keyless.Issuers{{Record: keyless.Record{Name: "lost"}, Published: last}}
+	below.Keyless = lostissuer.Issuers{{Record: lostissuer.Record{Name: "lost"}, Published: last}}
 	f.Issuers = append(f.Issuers, below)
 	return &f.Issuers[len(f.Issuers)-1]
 }
@@ -394,11 +394,11 @@ func TestJudge(t *testing.T) {
 			f.Unsynchronized = errors.New("no")
 			f.Keys = append(f.Keys, key("stamps", audit.PurposeTimestamp))
 		}, "no-timestamps timestamps!, clock-unsynchronized clock"},
-		{"alarm", func(f *facts) { f.Alarms = []verify.Alarm{{Promise: "surplus", Index: audit.NoIndex}} }, "ledger-alarm surplus"},
+		{"alarm", func(f *facts) { f.Alarms = []integrity.Alarm{{Promise: "surplus", Index: audit.NoIndex}} }, "ledger-alarm surplus"},
 		{"stretch never seen", func(f *facts) { f.Archive.Unverified = errors.New("no") }, "archive-unverified archive!"},
 		{"expired certificates archived", func(f *facts) { f.Archive.Horizon = f.Now.Add(-day) }, ""},
 		{"valid certificates archived", func(f *facts) { f.Archive.Horizon = f.Now.Add(day) }, "archive-ahead archive"},
-		{"ledger closed", func(f *facts) { f.Alarms = []verify.Alarm{{Promise: "P9", Index: 3, Closed: true}} },
+		{"ledger closed", func(f *facts) { f.Alarms = []integrity.Alarm{{Promise: "P9", Index: 3, Closed: true}} },
 			"ledger-closed P9 entry 3!"},
 	} {
 		f := sound(year)

@@ -5,11 +5,11 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/audit/witness"
 	"chancery/ca"
 	"chancery/ca/endpoint"
-	"chancery/ca/keyless"
+	"chancery/ca/lostissuer"
 	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 	"chancery/hsmstore/drift"
@@ -35,7 +35,7 @@ type Facts struct {
 type Live struct {
 	OwnCertificate
 	Uptime          time.Duration
-	Alarms          []verify.Alarm
+	Alarms          []integrity.Alarm
 	CRLsReplaced    []string // CRLs that were dated ahead of the clock
 	CRLAhead        error    // a CRL that is dated ahead of the clock, and cannot be replaced
 	Unsynchronized  error    // no time service sets the clock
@@ -119,8 +119,8 @@ type Issuer struct {
 	NotAfter  time.Time // the earliest expiry of its certificate and the certificates of other CAs above it
 	External  bool      // another CA signed its certificate
 	CRLs      []ca.CRLRecord
-	Due       []ca.CRLRecord  // the CRLs to be reissued, if its key is offline
-	Keyless   keyless.Issuers // the CAs above it that a restore could not bring back
+	Due       []ca.CRLRecord     // the CRLs to be reissued, if its key is offline
+	Keyless   lostissuer.Issuers // the CAs above it that a restore could not bring back
 }
 
 // Recipient is a backup HSM.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/ca"
 	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
@@ -97,7 +97,7 @@ func (e *evaluation) issuerObstacle(name string) *healthcheck.Obstacle {
 	case i.Halted:
 		return &healthcheck.Obstacle{
 			Why: healthcheck.Say("its CRL is incorrect and has not been reissued yet"), Remedy: "chancery audit verify",
-			Err: verify.ErrOverdue,
+			Err: integrity.ErrOverdue,
 		}
 	}
 

@@ -11,12 +11,12 @@ import (
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/audit/witness"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/ca/endpoint"
-	"chancery/ca/keyless"
+	"chancery/ca/lostissuer"
 	"chancery/ca/revocation"
 	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
@@ -37,7 +37,7 @@ type Parts struct {
 	Node          string
 	Started       time.Time
 	Ledger        *audit.Ledger
-	Sweeper       *verify.Sweeper
+	Sweeper       *integrity.Sweeper
 	HSM           *hsmstore.Store
 	Authority     *ca.Authority
 	Publisher     *revocation.Publisher
@@ -45,7 +45,7 @@ type Parts struct {
 	Copies        *backup.Copies
 	Sets          *sets.Keeper
 	Uploads       *publish.Publisher
-	Keyless       keyless.Issuers
+	Keyless       lostissuer.Issuers
 	Endpoints     *endpoint.Watcher
 	Chains        *ChainSurvey
 	SigningLimits SigningLimitSource

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"chancery/api"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/feature/healthcheck"
 	"chancery/internal/event"
 )
@@ -45,7 +45,7 @@ func isOtherTable(table string) bool {
 
 // describeLostCertificate completes the finding of an alarm that only a backup can repair. It takes the place of the finding about
 // damaged tables, so it names them too.
-func (e serverChecks) describeLostCertificate(f *healthcheck.Finding, alarm verify.Alarm) {
+func (e serverChecks) describeLostCertificate(f *healthcheck.Finding, alarm integrity.Alarm) {
 	// The key is kept off site, and the node still signs CRLs while somebody fetches it.
 	f.Remedy = healthcheck.Say("Fetch the recovery key. Then stop this node, and run %s", "chancery audit repair --key FILE")
 	f.Explains = append(f.Explains, errDamagedTables)

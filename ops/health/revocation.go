@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/ca"
-	"chancery/ca/keyless"
+	"chancery/ca/lostissuer"
 	"chancery/feature/healthcheck"
 	"chancery/internal/event"
 )
@@ -77,8 +77,8 @@ func (e revocationChecks) crls() {
 
 // keylessCRLs reports the CRLs that nothing can renew since a restore, while an issuer below relies on them. It returns their expiry times.
 func (e revocationChecks) keylessCRLs() (ends []time.Time) {
-	var above keyless.Issuers
-	below := map[*keyless.Issuer][]string{}
+	var above lostissuer.Issuers
+	below := map[*lostissuer.Issuer][]string{}
 	for n := range e.Issuers {
 		i := &e.Issuers[n]
 		for _, k := range i.Keyless {
@@ -130,7 +130,7 @@ func (e revocationChecks) crl(i *Issuer, c ca.CRLRecord) {
 	f := healthcheck.Finding{Kind: CRLOld, Severity: healthcheck.Warning, Subject: name, Ends: c.NextUpdate}
 	f.Public = "the CRL " + name + " is not being renewed, and ends at " + ends
 	o := e.keyObstacle(i.Key)
-	stillSignsCRLs := slices.ContainsFunc(e.Alarms, func(a verify.Alarm) bool { return a.OnlyRows })
+	stillSignsCRLs := slices.ContainsFunc(e.Alarms, func(a integrity.Alarm) bool { return a.OnlyRows })
 	if o == nil && !stillSignsCRLs && (e.Unwritten != nil || e.Unread != nil) {
 		o = &healthcheck.Obstacle{Why: healthcheck.Say("nothing can be recorded"), Remedy: "chancery doctor", Err: audit.ErrUnavailable}
 	}

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 	"chancery/hsmstore/drift"
@@ -179,8 +179,8 @@ func (e serverChecks) readiness() {
 
 // The errors that other checks see while nothing can be recorded, and while no HSM can sign.
 var (
-	withoutAuditLog = []error{audit.ErrUnavailable, verify.ErrOverdue}
-	withoutHSMs     = []error{hsmstore.ErrUnavailable, protocol.ErrSigner, verify.ErrOverdue}
+	withoutAuditLog = []error{audit.ErrUnavailable, integrity.ErrOverdue}
+	withoutHSMs     = []error{hsmstore.ErrUnavailable, protocol.ErrSigner, integrity.ErrOverdue}
 )
 
 func (e serverChecks) fullDisk(d Disk) healthcheck.Finding {
@@ -255,7 +255,7 @@ func databaseFinding(err error, unwritten bool) healthcheck.Finding {
 	return f
 }
 
-func alarmFinding(a verify.Alarm) healthcheck.Finding {
+func alarmFinding(a integrity.Alarm) healthcheck.Finding {
 	f := healthcheck.Finding{
 		Kind: LedgerAlarm, Severity: healthcheck.Warning, Subject: a.Promise, Err: a.Err,
 		Text:   healthcheck.Say("The audit log has an alarm: %s", a.Describe()),

@@ -17,7 +17,7 @@ import (
 const clientProfile = `"keys": ["P-256"], "validity": "1d", "key_usage": ["digitalSignature"], "ext_key_usage": ["clientAuth"]`
 
 // listsOfRequesters has every list of every kind of policy, with %q in the place of one pattern.
-var listsOfRequesters = []struct{ kind, hsm, document string }{
+var listsOfRequesters = []struct{ kind, member, document string }{
 	{"profile", "requesters", `{` + clientProfile + `, "names": {"kinds": ["dns"]}, "requesters": [%q]}`},
 	{"profile", "names.entitled", `{` + clientProfile + `, "names": {"kinds": ["upn"], "entitled": [%q]}}`},
 	{"signing", "requesters", `{"requesters": [%q]}`},
@@ -54,10 +54,10 @@ func TestEveryListRefusesAPatternThatMatchesNobody(t *testing.T) {
 		for _, pattern := range mistakes {
 			changes := changeOf(l.kind, l.document, pattern)
 			if err := allKinds.Checks()[l.kind]("p", changes[0].Document); err != nil {
-				t.Errorf("%s with %q in %s cannot be read, so a stored one would stop: %v", l.kind, pattern, l.hsm, err)
+				t.Errorf("%s with %q in %s cannot be read, so a stored one would stop: %v", l.kind, pattern, l.member, err)
 			}
 
-			want := fmt.Sprintf("%s: %q matches nobody", l.hsm, pattern)
+			want := fmt.Sprintf("%s: %q matches nobody", l.member, pattern)
 			if err := requestersRefusal(policy.NewSet(), changes); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%s: got %v, want %s", l.kind, err, want)
 			}
@@ -84,7 +84,7 @@ func TestAListTakesOnlyTheCallersThatReachIt(t *testing.T) {
 		{"ssh users.roles.r.requesters", "* group:ops officer:* oidc:* admin-token", "group:* group: api:admin-token"},
 	} {
 		for _, l := range listsOfRequesters {
-			if l.kind+" "+l.hsm != c.list {
+			if l.kind+" "+l.member != c.list {
 				continue
 			}
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/admin/approvalterms"
 	"chancery/admin/signlimit"
-	"chancery/admin/terms"
 	"chancery/ca"
 	"chancery/internal/refusal"
 )
@@ -52,8 +52,8 @@ func partiesOfCSR(issuer string, csr []byte) ([]signlimit.Approved, error) {
 }
 
 // checkParties returns the CheckTerms of a request for certificates.
-func checkParties[P any](of parties[P]) func(P, terms.Terms) error {
-	return func(p P, t terms.Terms) error {
+func checkParties[P any](of parties[P]) func(P, approvalterms.Terms) error {
+	return func(p P, t approvalterms.Terms) error {
 		if len(t.Certificates) == 0 {
 			return nil
 		}
@@ -73,17 +73,17 @@ func checkParties[P any](of parties[P]) func(P, terms.Terms) error {
 // certifying returns the Terms of a handler. content describes what each certificate of its request has.
 func certifying[P any](
 	of parties[P], content func(context.Context, P) (signlimit.Approved, error),
-) func(context.Context, P) (terms.Terms, error) {
-	return func(ctx context.Context, p P) (t terms.Terms, err error) {
+) func(context.Context, P) (approvalterms.Terms, error) {
+	return func(ctx context.Context, p P) (t approvalterms.Terms, err error) {
 		all, err := of(p)
 		if err != nil {
-			return terms.Terms{}, err
+			return approvalterms.Terms{}, err
 		}
 
 		for _, party := range all {
 			approved, err := content(ctx, p)
 			if err != nil {
-				return terms.Terms{}, err
+				return approvalterms.Terms{}, err
 			}
 
 			approved.Issuer = party.Issuer

@@ -6,10 +6,10 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/adminapi"
+	"chancery/admin/approvalterms"
 	"chancery/admin/policy"
 	"chancery/admin/quorum"
 	"chancery/admin/signlimit"
-	"chancery/admin/terms"
 	"chancery/ca"
 	"chancery/feature"
 	"chancery/feature/request"
@@ -96,9 +96,9 @@ func (a SigningLimits) Granted(ctx context.Context) signlimit.Entries {
 }
 
 // For implements [admin.SignerTerms].
-func (a SigningLimits) For(ctx context.Context, action string, parameters []byte) (terms.Terms, error) {
+func (a SigningLimits) For(ctx context.Context, action string, parameters []byte) (approvalterms.Terms, error) {
 	change, err := a.changeFor(ctx, action, parameters)
-	return terms.Terms{SigningLimits: change}, err
+	return approvalterms.Terms{SigningLimits: change}, err
 }
 
 func (a SigningLimits) changeFor(ctx context.Context, action string, parameters []byte) (signlimit.Entries, error) {

@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/approvalterms"
 	"chancery/admin/quorum"
-	"chancery/admin/terms"
 	"chancery/internal/refusal"
 	"chancery/ops/cas"
 )
@@ -186,7 +186,7 @@ func (n Need) isMetBy(a *admin.Approval) bool {
 	if a.Asked.Action != n.action || !isCurrent(a) {
 		return false
 	}
-	return n.action == admin.RenewServiceAccounts || bytes.Equal(terms.Without(a.Parameters), n.parameters)
+	return n.action == admin.RenewServiceAccounts || bytes.Equal(approvalterms.Without(a.Parameters), n.parameters)
 }
 
 // own lists the requests that this package has made, in a state and newest first. The server also asks for signing limits.

@@ -29,7 +29,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/dbstore/tables"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
@@ -74,7 +74,7 @@ func TestBackupAndRestore(whole *testing.T) {
 		manifest string
 		old      *x509.RevocationList
 		oldRoot  string
-		before   verify.Report
+		before   integrity.Report
 		lost     string
 		officers string
 	)

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/crypto/acme"
 	"golang.org/x/sync/errgroup"
 
-	"chancery/ca/drill"
+	"chancery/ca/firedrill"
 	"chancery/test/kit/await"
 	"chancery/test/kit/browse"
 	"chancery/test/kit/expect"
@@ -118,9 +118,9 @@ func TestFireDrill(whole *testing.T) {
 	var (
 		text []byte
 		err  error
-		d    drill.Report
+		d    firedrill.Report
 	)
-	report := func(text string) (d drill.Report) {
+	report := func(text string) (d firedrill.Report) {
 		t.Helper()
 		if err := json.Unmarshal([]byte(text), &d); err != nil {
 			t.Fatal(err)

@@ -15,7 +15,7 @@ import (
 	"chancery/api"
 	"chancery/cmd/features"
 	"chancery/feature/recoverypolicy"
-	"chancery/ops/recovery"
+	"chancery/ops/replay"
 	"chancery/ops/requests"
 	"chancery/test/kit/await"
 	"chancery/test/kit/pgcluster"
@@ -38,7 +38,7 @@ func (l *lives) historyLeaves() {
 // isComplete fails for a kind that outlasts the database, or a kind of policy, that no thing stands for.
 func (l *lives) isComplete() {
 	var kinds []string
-	for _, k := range recovery.NewTable(features.All()).Kinds() {
+	for _, k := range replay.NewTable(features.All()).Kinds() {
 		if k.Recovery == recoverypolicy.Returns || k.Restore == recoverypolicy.Returns {
 			kinds = append(kinds, k.What)
 		}
@@ -233,7 +233,7 @@ func TestTheLifeOfEveryThing(t *testing.T) {
 
 	for _, one := range l.things { // 4: only the backup token is left
 		if !one.restored {
-			if gone := recovery.NewTable(features.All()).GoneInRestore(); !slices.Contains(gone, one.covers[0]) {
+			if gone := replay.NewTable(features.All()).GoneInRestore(); !slices.Contains(gone, one.covers[0]) {
 				t.Errorf("%s: a restore does not say that it is lost: %q", one.kind, gone)
 			}
 			continue

@@ -25,7 +25,7 @@ import (
 // "kept" must not notice.
 type thing struct {
 	kind   string
-	covers []string // kinds of package recovery, and kinds of policies
+	covers []string // kinds of package replay, and kinds of policies
 	create func(name string)
 	works  func(on *site.KMS, name string) error
 

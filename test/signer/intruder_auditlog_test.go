@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/approvalterms"
 	"chancery/admin/quorum"
-	"chancery/admin/terms"
 	"chancery/audit"
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
@@ -264,10 +264,11 @@ func TestIntruderCannotWithholdADecision(whole *testing.T) {
 	t := story.Of(whole)
 	w := in.workerOf(whole, []protocol.PinnedKey{in.pinned("release"), in.pinned("checkpoint-alpha")})
 
-	release := func(file string) *terms.SignedApproval {
-		var tree terms.Tree
+	release := func(file string) *approvalterms.SignedApproval {
+		var tree approvalterms.Tree
 		must(tree.Add(attributesOf(file)))
-		approval := in.signedApprovalBy(in.officers, admin.SignRelease, terms.Terms{Signatures: must(tree.Signatures("signing release"))})
+		approval := in.signedApprovalBy(in.officers, admin.SignRelease,
+			approvalterms.Terms{Signatures: must(tree.Signatures("signing release"))})
 		return must(tree.Prove(*approval, 0))
 	}
 

@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/approvalterms"
 	"chancery/admin/quorum"
 	"chancery/admin/signlimit"
-	"chancery/admin/terms"
 	"chancery/formats"
 	"chancery/formats/cms"
 	"chancery/hsmstore/protocol"
@@ -29,16 +29,16 @@ import (
 )
 
 // signUnder is [intruder.signOn] with a signed approval.
-func (in *intruder) signUnder(w *peer, key string, message []byte, signedApproval *terms.SignedApproval) error {
+func (in *intruder) signUnder(w *peer, key string, message []byte, signedApproval *approvalterms.SignedApproval) error {
 	frame := protocol.SignFrame(1, in.keys[key].ID, 1_000_000, message)
 	_, err := w.exchange(protocol.SignApprovedFrame(1, must(json.Marshal(signedApproval)), frame))
 	return err
 }
 
 // signedApprovalBy returns the signed approval of a request with these terms, for which all of these people have voted.
-func (in *intruder) signedApprovalBy(people []*admin.OfficerKey, action string, t terms.Terms) *terms.SignedApproval {
-	parameters := must(terms.With([]byte("{}"), t))
-	return &terms.SignedApproval{Votes: *in.signedBy(people, action, parameters, action).SignedApproval, Parameters: parameters}
+func (in *intruder) signedApprovalBy(people []*admin.OfficerKey, action string, t approvalterms.Terms) *approvalterms.SignedApproval {
+	parameters := must(approvalterms.With([]byte("{}"), t))
+	return &approvalterms.SignedApproval{Votes: *in.signedBy(people, action, parameters, action).SignedApproval, Parameters: parameters}
 }
 
 // certificateFor returns a TBSCertificate for a key, in the name of a CA. Unless it is changed, it is that of a CA for a year.
@@ -89,7 +89,7 @@ func TestIntruderGetsNothingThatNeedsApproval(whole *testing.T) {
 	approved.Issuer = "root"
 	approved.CA = "lab"
 	approved.Lifetime = period.Duration(365 * 24 * time.Hour)
-	forLab := terms.Terms{Certificates: []signlimit.Approved{approved}}
+	forLab := approvalterms.Terms{Certificates: []signlimit.Approved{approved}}
 	signedApproval := in.signedApprovalBy(in.officers, admin.CrossSign, forLab)
 	expect.Outcome(whole, "the grant", in.grant(&signedApproval.Votes, nil), "")
 
@@ -163,10 +163,11 @@ func TestIntruderGetsNothingThatNeedsApproval(whole *testing.T) {
 	})
 
 	t.Step("no file but those of an approved release, each once", func() {
-		var tree terms.Tree
+		var tree approvalterms.Tree
 		must(tree.Add(attributesOf("one")))
 		must(tree.Add(attributesOf("two")))
-		release := in.signedApprovalBy(in.officers, admin.SignRelease, terms.Terms{Signatures: must(tree.Signatures("signing release"))})
+		release := in.signedApprovalBy(in.officers, admin.SignRelease,
+			approvalterms.Terms{Signatures: must(tree.Signatures("signing release"))})
 		first := must(tree.Prove(*release, 0))
 		expect.Outcome(t, "the grant", in.grant(&release.Votes, nil), "")
 

@@ -20,9 +20,9 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"chancery/admin"
+	"chancery/admin/approvalterms"
 	"chancery/admin/quorum"
 	"chancery/admin/signlimit"
-	"chancery/admin/terms"
 	"chancery/dbstore/tables"
 	"chancery/formats/timestamp"
 	"chancery/hsmstore/protocol"
@@ -88,7 +88,7 @@ func forgedTimestamp(at time.Time) (attributes, info []byte) {
 
 // deliverSigningLimits shows the signer the grant of a change for which these people have voted, after an edit of its parameters.
 func (in *intruder) deliverSigningLimits(people []*admin.OfficerKey, change signlimit.Entries, edit func([]byte) []byte) error {
-	parameters := must(terms.With([]byte("{}"), terms.Terms{SigningLimits: change}))
+	parameters := must(approvalterms.With([]byte("{}"), approvalterms.Terms{SigningLimits: change}))
 	m := in.signedBy(people, admin.SetSigningLimits, parameters, quorum.SetSigningLimitsAct())
 
 	return in.grant(m.SignedApproval, edit(parameters))
@@ -182,7 +182,9 @@ func TestIntruderStaysBelowTheSigningLimits(whole *testing.T) {
 
 	raised := signlimit.Entries{"profile lab": {Version: 9, Allowances: wide["profile lab"].Allowances}}
 	t.Step("only the officers raise a ceiling", func() {
-		renumber := func([]byte) []byte { return must(terms.With([]byte("{}"), terms.Terms{SigningLimits: raised})) }
+		renumber := func([]byte) []byte {
+			return must(approvalterms.With([]byte("{}"), approvalterms.Terms{SigningLimits: raised}))
+		}
 		in.refused("an old ceiling with a new version", in.deliverSigningLimits(in.officers, wide, renumber), "not shown the parameters")
 
 		strangers := []*admin.OfficerKey{must(admin.NewOfficerKey("alice")), must(admin.NewOfficerKey("bob"))}

@@ -36,7 +36,7 @@ var reasons = map[string]string{
 	"dbstore/tables.Store":                 "it embeds the core, and adds one accessor for each noun",
 	"dbstore/tables.ledgerAndCertificates": "it only joins two readers, for the verifier that needs both",
 
-	"ops/recovery.run": "it has a method for each kind of entry, which must see keys, HSMs and requests as earlier entries left them",
+	"ops/replay.run": "it has a method for each kind of entry, which must see keys, HSMs and requests as earlier entries left them",
 
 	"test/kit/catest.Faulty":   "it embeds the storage that it makes fail",
 	"test/kit/kmstest.Fixture": "it embeds the service under test",

@@ -86,7 +86,7 @@ func TestNoTestCanAskForTheRoleOfItsMachine(t *testing.T) {
 		}
 
 		// These lead to AWS's usual sources: the settings, re-encryption, and the programs.
-		couldAsk := links("cmd/internal/config") || links("kms/foreign") || links("test/kit/program")
+		couldAsk := links("cmd/internal/config") || links("kms/externalkms") || links("test/kit/program")
 		if strings.HasSuffix(test, ".test") && couldAsk && !links("test/kit/nocloud") {
 			t.Errorf("%s could ask a metadata service for credentials; import test/kit/nocloud in it", test)
 		}

@@ -95,7 +95,7 @@ var walls = []struct{ folder, pkg, why string }{
 	{"cmd/chancery-hsm", "hsmstore", "no code of the server runs beside the PIN"},
 	{"cmd/chancery-awskms", "hsmstore", "no code of the server runs beside the PIN"},
 	{"cmd/chancery-hsm", "admin", "the signer needs only the formats, which are in admin/quorum"},
-	{"cmd/chancery-hsm", "audit", "the signer needs only the formats, which are in audit/base"},
+	{"cmd/chancery-hsm", "audit", "the signer needs only the formats, which are in audit/logformat"},
 	{"hsmstore/worker/internal/signer", "hsmstore/worker/internal/keyops", "a signing worker cannot wrap, unwrap or create keys (P5)"},
 	{"ca/certprofile", "hsmstore", "what a certificate may contain is decided without keys"},
 	{"ca/oldca", "hsmstore", "the files of other CAs are parsed without keys"},

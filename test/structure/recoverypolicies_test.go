@@ -11,13 +11,13 @@ import (
 	"chancery/audit"
 	"chancery/cmd/features"
 	"chancery/feature/recoverypolicy"
-	"chancery/ops/recovery"
+	"chancery/ops/replay"
 )
 
 // P12: anyone who adds a ledger operation or a row change says what becomes of it when the database is lost.
 func TestEveryRecordHasARecoveryPolicy(t *testing.T) {
 	ops, rows := map[audit.Op]int{}, map[string]int{}
-	recoveryPolicies := recovery.NewTable(features.All())
+	recoveryPolicies := replay.NewTable(features.All())
 	for _, k := range recoveryPolicies.Kinds() {
 		if k.What == "" || k.Recovery == 0 || k.Restore == 0 {
 			t.Errorf("the kind %q lacks a name or a recovery policy", k.What)
@@ -37,7 +37,7 @@ func TestEveryRecordHasARecoveryPolicy(t *testing.T) {
 		}
 	}
 
-	const table = "ops/recovery/recoverypolicies.go and the Records of the features"
+	const table = "ops/replay/recoverypolicies.go and the Records of the features"
 	for n := range math.MaxUint16 {
 		if op := audit.Op(n); !strings.HasPrefix(op.String(), "op(") && ops[op] != 1 {
 			t.Errorf("operation %s is %d times in %s; state its recovery policy once", op, ops[op], table)

@@ -95,7 +95,7 @@ func newRules(open opener, period span, out output, texts textSource) *rules {
 // setLimits is the request that gives an audit log its first signing limits, unless entry 0 names them.
 const setLimits = "set-ceilings"
 
-// changesLimits lists the requests whose terms may change the signing limits, as package admin/terms does.
+// changesLimits lists the requests whose terms may change the signing limits, as package admin/approvalterms does.
 var changesLimits = []string{
 	setLimits, "change-policy", "connect-program", "generate-key", "adopt-key", "import-key", "rotate-key", "make-issuer", "adopt-issuer",
 	"rotate-issuer",

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/ca/answer"
+	"chancery/ca/clienterror"
 	"chancery/web/bodies"
 )
 
@@ -53,7 +53,7 @@ func fill(b *bodies.Budget, caller func(n int) admin.Principal) (n int) {
 
 func wantRefusal(t *testing.T, err error, cause string) {
 	t.Helper()
-	if told := answer.For(err); !bodies.Refused(err) || !strings.Contains(told.Message, cause) {
+	if told := clienterror.For(err); !bodies.Refused(err) || !strings.Contains(told.Message, cause) {
 		t.Errorf("got %v, answered as %q; want a refusal that names %q", err, told.Message, cause)
 	}
 }

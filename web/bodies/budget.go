@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/ca/answer"
+	"chancery/ca/clienterror"
 )
 
 // Small is the size in bytes up to which a body takes nothing of the budget.
@@ -68,16 +68,16 @@ func newPools(s Size) pools {
 
 // The refusals of a [Body]. Each names what has run out.
 var (
-	errNoMemory = answer.NewError("no room in memory for the body", answer.Busy,
+	errNoMemory = clienterror.NewError("no room in memory for the body", clienterror.Busy,
 		"too many large requests are in progress, and your share of the memory for them is used up; nothing was changed; try again")
-	errNoDisk = answer.NewError("no room on disk for the upload", answer.Busy,
+	errNoDisk = clienterror.NewError("no room on disk for the upload", clienterror.Busy,
 		"too many large files are being uploaded, and your share of the disk for them is used up; nothing was changed; try again")
-	errNoSlot = answer.NewError("no slot for the upload", answer.Busy,
+	errNoSlot = clienterror.NewError("no slot for the upload", clienterror.Busy,
 		"too many files are being uploaded, and your share of the slots for them is used up; nothing was changed; try again")
 )
 
 // Refused reports whether an error of a [Body] means that there was no capacity for it.
-func Refused(err error) bool { return answer.For(err).Class == answer.Busy }
+func Refused(err error) bool { return clienterror.For(err).Class == clienterror.Busy }
 
 // holder is whom a body is charged to. It does not depend on the token, so more tokens bring no more capacity.
 type holder struct {

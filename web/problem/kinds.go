@@ -3,7 +3,7 @@ package problem
 import (
 	"cmp"
 
-	"chancery/ca/answer"
+	"chancery/ca/clienterror"
 )
 
 // Slug is the last part of a problem type's URL.
@@ -151,15 +151,15 @@ var Kinds = []Kind{
 	{Unavailable, 503, "Temporarily unavailable", "The server cannot sign or record anything at the moment: " +
 		"no HSM or no database is available, or a key has reached its hourly signing limit. No certificate was delivered.",
 		"Repeat the request later; that is safe. Hourly limits reset at the next full hour.",
-		answer.Unavailable.RetryAfter()},
+		clienterror.Unavailable.RetryAfter()},
 	{Busy, 503, "Too busy", "More requests are waiting than the server can queue. Nothing was changed.",
-		"Repeat the request after the time in Retry-After.", answer.Busy.RetryAfter()},
+		"Repeat the request after the time in Retry-After.", clienterror.Busy.RetryAfter()},
 	{TimedOut, 503, "Took too long", "The request timed out. The operation may still have been carried out.",
-		"Check the state of the object before you repeat the request.", answer.TimedOut.RetryAfter()},
+		"Check the state of the object before you repeat the request.", clienterror.TimedOut.RetryAfter()},
 	{NotReady, 503, "Not ready", "The server is running, but one of its components is unavailable at the moment.",
 		"Operators: chancery doctor names the cause. Clients: wait.", 5},
 	{diskFull, 507, "No room for the file", "The disk that holds files while they are signed or examined is full. Nothing was signed.",
-		"Operators: free up space in signing.spool. Clients: chancery-sign signs files locally.", answer.NoRoom.RetryAfter()},
+		"Operators: free up space in signing.spool. Clients: chancery-sign signs files locally.", clienterror.NoRoom.RetryAfter()},
 	{proofPending, 503, "Proof not made yet", "The entry is in the audit log, but no signed checkpoint covers it yet.",
 		"Ask again after the time in Retry-After.", 2},
 }

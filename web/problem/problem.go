@@ -1,7 +1,7 @@
 // Package problem turns errors into problem documents (RFC 9457).
 //
 // One table, [Kinds], has the status, help page and remedy of each type. [For] translates the refusals of the lower
-// packages, and the classes of package answer. Anything else is answered with the request's id alone, and the log has the rest.
+// packages, and the classes of package clienterror. Anything else is answered with the request's id alone, and the log has the rest.
 package problem
 
 import (

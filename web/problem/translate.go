@@ -7,8 +7,8 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/ca/answer"
 	"chancery/ca/certsearch"
+	"chancery/ca/clienterror"
 	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/internal/plaintext"
@@ -54,14 +54,14 @@ var refusals = map[refusal.Code]Slug{
 }
 
 // classes translates the classes of failures.
-var classes = map[answer.Class]Slug{
-	answer.Unavailable: Unavailable,
-	answer.Busy:        Busy,
-	answer.TimedOut:    TimedOut,
-	answer.NoRoom:      diskFull,
-	answer.Incomplete:  MalformedRequest,
-	answer.Conflict:    Conflict,
-	answer.NotFound:    NotFound,
+var classes = map[clienterror.Class]Slug{
+	clienterror.Unavailable: Unavailable,
+	clienterror.Busy:        Busy,
+	clienterror.TimedOut:    TimedOut,
+	clienterror.NoRoom:      diskFull,
+	clienterror.Incomplete:  MalformedRequest,
+	clienterror.Conflict:    Conflict,
+	clienterror.NotFound:    NotFound,
 }
 
 // For turns any error into what the client is told.
@@ -98,7 +98,7 @@ func For(err error) *Problem {
 		return New(proofPending, "the next checkpoint, due within seconds, will cover this entry; ask again")
 	}
 
-	told := answer.For(err)
+	told := clienterror.For(err)
 	if slug, ok := classes[told.Class]; ok {
 		return New(slug, "%s", told.Message)
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"chancery/api"
-	"chancery/ca/keyless"
+	"chancery/ca/lostissuer"
 	"chancery/ca/responder"
 	"chancery/ca/revocation"
 	"chancery/internal/refusal"
@@ -21,7 +21,7 @@ type Handlers struct {
 	Registry  Registry
 	Publisher Publisher
 	Responder Responder
-	Keyless   keyless.Issuers
+	Keyless   lostissuer.Issuers
 
 	site    web.Site
 	bundles bundles

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"regexp"
 
+	"chancery/admin/approvalterms"
 	"chancery/admin/quorum"
-	"chancery/admin/terms"
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/verifier/evidence"
@@ -76,9 +76,9 @@ func (e *Snapshot) ruleTexts(ctx context.Context) (map[[32]byte][]byte, error) {
 		texts[audit.Digest("ceilings", text)] = text
 	}
 
-	err = e.st.Users().ProposalRows(ctx, func(row verify.ProposalRow) error {
+	err = e.st.Users().ProposalRows(ctx, func(row integrity.ProposalRow) error {
 		// The evidence reports the text of a damaged row as missing.
-		if p, err := quorum.DecodeProposal(row.Proposal); err == nil && terms.MayChangeSigningLimits(p.Action) {
+		if p, err := quorum.DecodeProposal(row.Proposal); err == nil && approvalterms.MayChangeSigningLimits(p.Action) {
 			texts[p.Parameters] = row.Parameters
 		}
 		return nil

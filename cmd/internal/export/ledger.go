@@ -19,7 +19,7 @@ import (
 	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/audit/archive"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/audit/witness"
 	"chancery/ca"
 	"chancery/ca/crlcache"
@@ -536,15 +536,15 @@ func (e *Snapshot) writeIssuers(ctx context.Context, x folder.Tree) error {
 		return err
 	}
 
-	var all []verify.CRLRow
-	if err := e.st.CA().CRLRows(ctx, func(r verify.CRLRow) error { all = append(all, r); return nil }); err != nil {
+	var all []integrity.CRLRow
+	if err := e.st.CA().CRLRows(ctx, func(r integrity.CRLRow) error { all = append(all, r); return nil }); err != nil {
 		return err
 	}
 
-	place := func(r verify.CRLRow) int { // the issuers' order, which does not depend on their keys
+	place := func(r integrity.CRLRow) int { // the issuers' order, which does not depend on their keys
 		return slices.IndexFunc(issuers, func(i ca.IssuerRecord) bool { return i.SPKI == r.Issuer })
 	}
-	slices.SortStableFunc(all, func(a, b verify.CRLRow) int { return place(a) - place(b) })
+	slices.SortStableFunc(all, func(a, b integrity.CRLRow) int { return place(a) - place(b) })
 	return x.Stream("chancery/crls.bin", func(w io.Writer) error {
 		for _, r := range all {
 			der, err := e.st.CA().CRLBytes(ctx, r.Issuer, r.Shard, r.Delta)
@@ -558,7 +558,9 @@ func (e *Snapshot) writeIssuers(ctx context.Context, x folder.Tree) error {
 				}
 
 				// Earlier verifiers take the CRL of a whole issuer for a forgery if there are shards beside it.
-				hasShards := slices.ContainsFunc(all, func(other verify.CRLRow) bool { return other.Issuer == r.Issuer && other.Shard > 0 })
+				hasShards := slices.ContainsFunc(all, func(other integrity.CRLRow) bool {
+					return other.Issuer == r.Issuer && other.Shard > 0
+				})
 				if hasShards && !(&crlcache.CRL{DER: der}).HasScope() {
 					e.Format = max(e.Format, audit.Format5)
 				}

@@ -11,7 +11,7 @@ import (
 	"chancery/api"
 	"chancery/api/whyapi"
 	"chancery/audit"
-	"chancery/cmd/internal/why"
+	"chancery/cmd/internal/provenance"
 	"chancery/internal/plaintext"
 )
 
@@ -21,7 +21,7 @@ const linesPage = 4096
 // WriteLines writes one line per entry from..size-1, as JSON with names or as RFC 5424.
 func (e *Snapshot) WriteLines(ctx context.Context, to io.Writer, kind api.AuditTaskKind, from uint64) error {
 	w := bufio.NewWriterSize(to, 1<<16)
-	records := why.In(e.st)
+	records := provenance.In(e.st)
 	namer := records.Namer(ctx)
 
 	writeLine := func(index uint64, raw []byte) error {
@@ -30,7 +30,7 @@ func (e *Snapshot) WriteLines(ctx context.Context, to io.Writer, kind api.AuditT
 			return unreadable(index, err)
 		}
 
-		l := why.NewEvent(e.Origin, index, e.Size, raw, leaf)
+		l := provenance.NewEvent(e.Origin, index, e.Size, raw, leaf)
 		if kind == api.AuditSyslog {
 			_, err = io.WriteString(w, syslogLine(l, leaf)+"\n")
 			return err

@@ -10,6 +10,6 @@
 // [Site.Plan] inspects what has survived and chooses among them. [Site.Apply] also installs the database and journals from a backup,
 // and records a recovery and a replacement in one transaction.
 //
-// The package returns values and prints nothing. Which lost entries are replayed is decided by chancery/ops/recovery, which is
+// The package returns values and prints nothing. Which lost entries are replayed is decided by chancery/ops/replay, which is
 // imported as replay. The steps that need a running CA are in package server.
 package recovery

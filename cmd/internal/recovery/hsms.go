@@ -16,7 +16,7 @@ import (
 	"chancery/hsmstore/replace"
 	"chancery/internal/exit"
 	"chancery/ops/backup/sets"
-	replay "chancery/ops/recovery"
+	"chancery/ops/replay"
 )
 
 // token is an entry of the configuration, and what it answers.

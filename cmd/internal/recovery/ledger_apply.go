@@ -15,7 +15,7 @@ import (
 	"chancery/hsmstore/replace"
 	"chancery/hsmstore/rollback"
 	"chancery/internal/exit"
-	replay "chancery/ops/recovery"
+	"chancery/ops/replay"
 )
 
 // LedgerResult is what continuing the audit log has done on this node.

@@ -13,7 +13,7 @@ import (
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/server"
 	"chancery/internal/exit"
-	replay "chancery/ops/recovery"
+	"chancery/ops/replay"
 )
 
 // errApprovalUsed refuses the approval of an earlier recovery after a new loss.

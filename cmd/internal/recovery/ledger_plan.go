@@ -16,7 +16,7 @@ import (
 	"chancery/cmd/internal/recovery/inputs"
 	"chancery/cmd/internal/server"
 	"chancery/internal/exit"
-	replay "chancery/ops/recovery"
+	"chancery/ops/replay"
 	"chancery/ops/requests"
 )
 

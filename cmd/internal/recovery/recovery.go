@@ -7,7 +7,7 @@ import (
 	"chancery/admin"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/server"
-	replay "chancery/ops/recovery"
+	"chancery/ops/replay"
 	"chancery/ops/requests"
 )
 

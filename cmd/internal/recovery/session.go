@@ -16,7 +16,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/rollback"
 	"chancery/internal/exit"
-	replay "chancery/ops/recovery"
+	"chancery/ops/replay"
 )
 
 // session is the locked database and intent journal of one node, for a recovery that continues its audit log.

@@ -7,7 +7,7 @@ import (
 	"io"
 	"slices"
 
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/database"
 	"chancery/cmd/internal/selfcheck"
@@ -19,9 +19,9 @@ import (
 // be read, and names that.
 func verifiedSnapshot(
 	ctx context.Context, cfg *config.Config, name string, checkTables selfcheck.TableCheck,
-) (st *tables.Store, rep verify.Report, unread []string, err error) {
-	whatIsLeft := func(ctx context.Context, src verify.Source, journal io.Reader, anchors ...io.Reader) (verify.Report, error) {
-		rep, segments, err := verify.WhatIsLeft(ctx, src, journal, anchors...)
+) (st *tables.Store, rep integrity.Report, unread []string, err error) {
+	whatIsLeft := func(ctx context.Context, src integrity.Source, journal io.Reader, anchors ...io.Reader) (integrity.Report, error) {
+		rep, segments, err := integrity.WhatIsLeft(ctx, src, journal, anchors...)
 		unread = describeUnread(segments)
 		return rep, err
 	}
@@ -31,7 +31,7 @@ func verifiedSnapshot(
 	return st, rep, unread, err
 }
 
-func describeUnread(segments []verify.Unread) (lines []string) {
+func describeUnread(segments []integrity.Unread) (lines []string) {
 	for _, s := range segments {
 		lines = append(lines, fmt.Sprintf("the audit log's entries %d to %d, which the archive cannot supply: they are not verified",
 			s.From, s.To-1))

@@ -10,7 +10,7 @@ import (
 	"io/fs"
 	"os"
 
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/cmd/internal/config"
 	"chancery/dbstore/protection"
 	"chancery/dbstore/tables"
@@ -26,21 +26,21 @@ type Node struct {
 }
 
 // Verify runs all checks.
-func (n Node) Verify(ctx context.Context) (verify.NodeReport, error) {
-	st, rep, err := n.VerifiedSnapshot(ctx, verify.Ledger, CheckAllTables)
+func (n Node) Verify(ctx context.Context) (integrity.NodeReport, error) {
+	st, rep, err := n.VerifiedSnapshot(ctx, integrity.Ledger, CheckAllTables)
 	if err != nil {
-		return verify.NodeReport{}, err
+		return integrity.NodeReport{}, err
 	}
 	defer st.Close()
 
 	if err := checkWorkerJournals(n.Config); err != nil {
-		return verify.NodeReport{}, err
+		return integrity.NodeReport{}, err
 	}
 
 	secret, _ := n.Config.DatabaseSecret() // CheckAllTables has read it
 	state, err := st.ProtectionBy(ctx, secret)
 	lacksSecret := errors.Is(err, protection.ErrOtherSecret)
-	return verify.NodeReport{Report: rep, TablesChecked: err == nil && state.Protected(), LacksSecret: lacksSecret}, nil
+	return integrity.NodeReport{Report: rep, TablesChecked: err == nil && state.Protected(), LacksSecret: lacksSecret}, nil
 }
 
 // checkWorkerJournals verifies the hash chains of this node's worker journals.
@@ -57,17 +57,17 @@ func checkWorkerJournals(cfg *config.Config) error {
 	return nil
 }
 
-// Verification is [verify.Ledger], or a function like it.
-type Verification func(ctx context.Context, src verify.Source, journal io.Reader, anchors ...io.Reader) (verify.Report, error)
+// Verification is [integrity.Ledger], or a function like it.
+type Verification func(ctx context.Context, src integrity.Source, journal io.Reader, anchors ...io.Reader) (integrity.Report, error)
 
 // VerifiedSnapshot opens a snapshot of the database, and verifies it.
-func (n Node) VerifiedSnapshot(ctx context.Context, check Verification, checkTables TableCheck) (*tables.Store, verify.Report, error) {
+func (n Node) VerifiedSnapshot(ctx context.Context, check Verification, checkTables TableCheck) (*tables.Store, integrity.Report, error) {
 	cfg := n.Config
 
 	// The length of the files is fixed before the snapshot is taken, because a running server keeps writing.
 	var intents io.Reader
 	if f, err := openAsItIs(cfg.Ledger.Journal); err != nil {
-		return nil, verify.Report{}, err
+		return nil, integrity.Report{}, err
 	} else if f != nil {
 		defer f.Close()
 		intents = f
@@ -75,12 +75,12 @@ func (n Node) VerifiedSnapshot(ctx context.Context, check Verification, checkTab
 
 	anchor, _, err := cfg.Anchors() // a log system's checkpoints are for chancery-verify --trusted-checkpoint
 	if err != nil {
-		return nil, verify.Report{}, err
+		return nil, integrity.Report{}, err
 	}
 
 	var anchors []io.Reader
 	if f, err := openAsItIs(anchor); err != nil {
-		return nil, verify.Report{}, err
+		return nil, integrity.Report{}, err
 	} else if f != nil {
 		defer f.Close()
 		anchors = append(anchors, f)
@@ -89,13 +89,13 @@ func (n Node) VerifiedSnapshot(ctx context.Context, check Verification, checkTab
 	var marked protection.Position
 	if cfg.Ledger.Journal != "" {
 		if marked, err = protection.ReadMark(cfg.MarkFile()); err != nil {
-			return nil, verify.Report{}, err
+			return nil, integrity.Report{}, err
 		}
 	}
 
 	st, err := n.Open(ctx)
 	if err != nil {
-		return nil, verify.Report{}, err
+		return nil, integrity.Report{}, err
 	}
 
 	tablesErr := checkTables(ctx, cfg, st, marked)

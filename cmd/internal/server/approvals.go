@@ -11,10 +11,10 @@ import (
 	"maps"
 
 	"chancery/admin"
+	"chancery/admin/approvalterms"
 	"chancery/admin/logins"
 	"chancery/admin/quorum"
 	"chancery/admin/requesters"
-	"chancery/admin/terms"
 	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/cmd/features"
@@ -227,7 +227,7 @@ func (s *servingCA) proposalEnded(rec admin.Record, to admin.State, reason strin
 	r.State = string(to)
 	r.URL = s.cfg.PublicURL + signapi.ShowRequest.For(r.ID).Path
 
-	description := requests.Declared(features.All()).Describe(p.Action, terms.Without(rec.Parameters))
+	description := requests.Declared(features.All()).Describe(p.Action, approvalterms.Without(rec.Parameters))
 	sentence := description.Sentence(requesters.InWords(r.Requester).String())
 	return s.outbound.notifications.SigningDecided(r, sentence.String(), reason)
 }

@@ -6,7 +6,7 @@ import (
 	"io"
 
 	"chancery/api"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/audit/witness"
 	"chancery/cmd/internal/database"
 	"chancery/cmd/internal/export"
@@ -24,7 +24,7 @@ func (s *servingCA) newAuditTasks() *audittask.Queue {
 // of its own, so it takes no connection from issuance.
 func (s *servingCA) doAuditTask(ctx context.Context, order api.AuditOrder, w io.Writer, p audittask.Progress) (api.AuditResult, error) {
 	result, err := s.readLog(ctx, order, w, p)
-	if verify.IsViolation(err) {
+	if integrity.IsViolation(err) {
 		return api.AuditResult{}, audittask.Violation{Err: err}
 	}
 	return result, err

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	clockSlow        = time.Minute          // how far a clock may be behind the newest entry, which another node may have written
-	clockUnavailable = 400 * 24 * time.Hour // how long a CA may have been down: a running one writes each hour
+	clockSlow    = time.Minute          // how far a clock may be behind the newest entry, which another node may have written
+	maxClockLead = 400 * 24 * time.Hour // how long a CA may have been down: a running one writes each hour
 )
 
 // firstYear predates this program.
@@ -33,7 +33,7 @@ func checkClock(now, newest time.Time) error {
 		return exit.Errorf(exit.Failure, "the clock says %s, but the newest entry of the audit log is dated %s; %s",
 			says, newest.UTC().Format(time.RFC3339), remedy)
 	}
-	if now.Sub(newest) > clockUnavailable {
+	if now.Sub(newest) > maxClockLead {
 		return exit.Errorf(exit.Failure, "the clock says %s, and the newest entry of the audit log is dated %s, "+
 			"more than a year earlier; %s",
 			says, newest.UTC().Format(time.RFC3339), remedy)

@@ -7,13 +7,13 @@ import (
 	"syscall"
 	"time"
 
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/cmd/internal/config"
 	"chancery/hsmstore/journal"
 )
 
 // ReadCounts reads a file of counts.
-func ReadCounts(path string) ([]verify.SignatureCount, error) {
+func ReadCounts(path string) ([]integrity.SignatureCount, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("counts: %w", err)
@@ -27,7 +27,7 @@ const maxCountsSize = 4 << 20
 
 // readCountsServing is ReadCounts for a running server, where others may write the file: it neither blocks on a pipe nor
 // reads without limit.
-func readCountsServing(path string) ([]verify.SignatureCount, error) {
+func readCountsServing(path string) ([]integrity.SignatureCount, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, fmt.Errorf("counts: %w", err)
@@ -45,15 +45,15 @@ func readCountsServing(path string) ([]verify.SignatureCount, error) {
 	return parseCounts(path, io.LimitReader(f, maxCountsSize))
 }
 
-func parseCounts(path string, f io.Reader) ([]verify.SignatureCount, error) {
-	counts, err := verify.ReadCounts(f)
+func parseCounts(path string, f io.Reader) ([]integrity.SignatureCount, error) {
+	counts, err := integrity.ReadCounts(f)
 	if err != nil {
 		return nil, fmt.Errorf("counts: %s: %w", path, err)
 	}
 	return counts, nil
 }
 
-// journals are the workers' own records: a [verify.Witness].
+// journals are the workers' own records: a [integrity.Witness].
 type journals struct {
 	workers []*journal.Uses
 	lost    map[uint64]bool // intents whose uses they count
@@ -85,7 +85,7 @@ func (j *journals) Read(lost map[uint64]bool) error {
 	return nil
 }
 
-// Exempt implements [verify.Witness].
+// Exempt implements [integrity.Witness].
 func (j *journals) Exempt(token string, key [32]byte) (sum uint64, count int) {
 	for _, one := range j.workers {
 		if n, ok := one.Exempt(token, key); ok {
@@ -95,7 +95,7 @@ func (j *journals) Exempt(token string, key [32]byte) (sum uint64, count int) {
 	return sum, count
 }
 
-// Under implements [verify.Witness].
+// Under implements [integrity.Witness].
 func (j *journals) Under(token string, key [32]byte, intent uint64) (sum uint64, known bool) {
 	for _, one := range j.workers {
 		n, known := one.Under(token, key, intent)
@@ -111,7 +111,7 @@ func (j *journals) Under(token string, key [32]byte, intent uint64) (sum uint64,
 const countsEvery = time.Minute
 
 // countsReader reads the files that hsm.members[].counts names, nil if none does. The result is cached for countsEvery.
-func (n *node) countsReader() func(lost map[uint64]bool) (verify.CountsReading, error) {
+func (n *node) countsReader() func(lost map[uint64]bool) (integrity.CountsReading, error) {
 	var files []string
 	for _, m := range n.cfg.HSM.Members {
 		if m.Counts != "" {
@@ -124,16 +124,16 @@ func (n *node) countsReader() func(lost map[uint64]bool) (verify.CountsReading, 
 	}
 
 	all := NewJournals(n.cfg)
-	var last verify.CountsReading
+	var last integrity.CountsReading
 	var lastErr error
 	var at time.Time
-	return func(lost map[uint64]bool) (verify.CountsReading, error) {
+	return func(lost map[uint64]bool) (integrity.CountsReading, error) {
 		if time.Since(at) < min(countsEvery, 6*n.cfg.SweepInterval()) {
 			return last, lastErr
 		}
 
 		at = time.Now()
-		last = verify.CountsReading{Witness: all}
+		last = integrity.CountsReading{Witness: all}
 		for _, f := range files {
 			counts, err := readCountsServing(f)
 			if err != nil {

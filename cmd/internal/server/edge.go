@@ -9,7 +9,7 @@ import (
 	"chancery/ca/compromise"
 	"chancery/ca/renewal"
 	"chancery/cmd/features"
-	"chancery/cmd/internal/why"
+	"chancery/cmd/internal/provenance"
 	"chancery/internal/clients"
 	"chancery/ops/descendants"
 	"chancery/ops/ra"
@@ -73,7 +73,7 @@ func (s *servingCA) restAPI() *rest.API {
 		Connections: s.connections, Enrolments: s.enrolments, Logins: s.logins, ServiceAccounts: s.serviceAccounts, Workloads: s.workloads,
 		Lineage: s.newDescendants(),
 
-		AuditLog: s.auditLog, AuditTasks: s.auditTasks, Why: why.In(s.db), Node: s.service(), Health: s.health,
+		AuditLog: s.auditLog, AuditTasks: s.auditTasks, Why: provenance.In(s.db), Node: s.service(), Health: s.health,
 
 		Features: features.All(), ConnectSite: s.shell(s.landing).Site(), CfsslAuth: s.cfg.CfsslAuth,
 	}

@@ -10,7 +10,7 @@ import (
 	"chancery/dbstore"
 	"chancery/dbstore/tables"
 	"chancery/feature"
-	"chancery/ops/recovery"
+	"chancery/ops/replay"
 	"chancery/test/kit/manual"
 	"chancery/test/kit/tier"
 )
@@ -84,7 +84,7 @@ func TestFeaturesThatAreOffAnswerNoStrangerAndRunNothing(t *testing.T) {
 
 func TestEveryFeatureReplaysWhatItJournals(t *testing.T) {
 	unread := &tables.Store{Store: new(dbstore.Store)}
-	if err := recovery.NewTable(features.All()).CheckReplayers(StoredFeatures(unread)); err != nil {
+	if err := replay.NewTable(features.All()).CheckReplayers(StoredFeatures(unread)); err != nil {
 		t.Error(err)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/hsmstore"
 )
 
@@ -112,7 +112,7 @@ func (m hsmMetrics) Collect(ch chan<- prometheus.Metric) {
 }
 
 // ledgerMetrics are what the sweeper has found.
-type ledgerMetrics struct{ sweep func() verify.Sweep }
+type ledgerMetrics struct{ sweep func() integrity.Sweep }
 
 var (
 	violations = describe("chancery_ledger_violations",

@@ -19,7 +19,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/ca"
 	"chancery/hsmstore"
 	"chancery/ops/health"
@@ -72,9 +72,9 @@ func TestMetricsAreConsistent(t *testing.T) {
 	}
 
 	ledger := prometheus.NewPedanticRegistry()
-	ledger.MustRegister(ledgerMetrics{func() verify.Sweep {
-		return verify.Sweep{
-			Swept: 7, At: time.Now(), Alarms: []verify.Alarm{{Promise: "P4"}, {Promise: "P9", Closed: true}, {Promise: "P9"}},
+	ledger.MustRegister(ledgerMetrics{func() integrity.Sweep {
+		return integrity.Sweep{
+			Swept: 7, At: time.Now(), Alarms: []integrity.Alarm{{Promise: "P4"}, {Promise: "P9", Closed: true}, {Promise: "P9"}},
 		}
 	}})
 
@@ -126,8 +126,8 @@ func TestMetricsAreConsistent(t *testing.T) {
 // Threat WEB-22 (API and console): Metric label flood. Defence: no labels from user input.
 func TestAttack_WEB_22_OutsidersCreateSeries(t *testing.T) {
 	r := prometheus.NewPedanticRegistry()
-	r.MustRegister(hsmMetrics{sampleStats}, ledgerMetrics{func() verify.Sweep {
-		return verify.Sweep{Alarms: []verify.Alarm{{Promise: "<img src=x>"}, {Promise: "/path/of/a/request"}}}
+	r.MustRegister(hsmMetrics{sampleStats}, ledgerMetrics{func() integrity.Sweep {
+		return integrity.Sweep{Alarms: []integrity.Alarm{{Promise: "<img src=x>"}, {Promise: "/path/of/a/request"}}}
 	}}, sampleHealth(nil))
 
 	families, err := r.Gather()

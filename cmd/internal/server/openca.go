@@ -9,13 +9,13 @@ import (
 	"chancery/acme"
 	"chancery/admin/policy"
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/audit/witness"
 	"chancery/ca"
 	"chancery/ca/adopt"
 	"chancery/ca/credential"
-	"chancery/ca/drill"
-	"chancery/ca/keyless"
+	"chancery/ca/firedrill"
+	"chancery/ca/lostissuer"
 	"chancery/ca/revocation"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/config"
@@ -37,7 +37,7 @@ type openCA struct {
 	checkpoint *audit.Checkpointer
 	witnesses  *witness.Submitter
 	auditLog   *auditlog.Service
-	sweeper    *verify.Sweeper
+	sweeper    *integrity.Sweeper
 	tables     *tableWatch
 	archiver   *archiver.Archiver
 	sets       *sets.Keeper
@@ -48,8 +48,8 @@ type openCA struct {
 	authority   *ca.Authority
 	crls        *revocation.Publisher
 	revoker     *revocation.Revoker
-	drill       *drill.Service
-	keyless     keyless.Issuers
+	drill       *firedrill.Service
+	keyless     lostissuer.Issuers
 	adoptions   *adopt.Service
 	credentials *credential.Checker
 	planner     cas.Planner
@@ -138,7 +138,7 @@ func (s *openCA) buildAuthority(ctx context.Context) error {
 
 	s.crls = revocation.NewPublisher(s.authority.Registry, caConfig)
 	s.revoker = revocation.NewRevoker(s.authority, s.crls, caConfig)
-	s.drill = drill.New(s.authority, caConfig)
+	s.drill = firedrill.New(s.authority, caConfig)
 	s.credentials = &credential.Checker{Inventory: s.authority.Inventory, Revocations: s.db.CA().AccessRevocations, Now: time.Now}
 	s.planner = cas.Planner{Authority: s.authority, HSM: s.hsm, Policies: s.policies, Requests: s.db.Users()}
 	s.adoptions = adopt.New(s.authority.Registry, caConfig)
@@ -168,7 +168,7 @@ func (s *openCA) buildLedgerCare(context.Context) error {
 		return err
 	}
 
-	s.sweeper = verify.NewSweeper(s.ledger, s.db, verify.SweepOptions{
+	s.sweeper = integrity.NewSweeper(s.ledger, s.db, integrity.SweepOptions{
 		Every: s.cfg.SweepInterval(), CRLs: s.crls, Counts: s.countsReader(), OnlyRows: s.db.OnlyRowsDamaged, Log: s.log,
 		UnchangedSince: s.db.UnchangedSince,
 	})

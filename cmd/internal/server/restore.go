@@ -18,7 +18,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/adopt"
-	"chancery/ca/keyless"
+	"chancery/ca/lostissuer"
 	"chancery/cmd/internal/config"
 	"chancery/dbstore/tables"
 	"chancery/hsmstore"
@@ -220,7 +220,7 @@ func (s *storage) restore(ctx context.Context, m *backup.Manifest, w *quorum.Sig
 // keylessSetting holds the CAs that restores could not bring back, as JSON.
 const keylessSetting = "keyless-issuers"
 
-func storeKeyless(ctx context.Context, ledger *audit.Ledger, records []keyless.Record) error {
+func storeKeyless(ctx context.Context, ledger *audit.Ledger, records []lostissuer.Record) error {
 	text, err := json.Marshal(records)
 	if err == nil {
 		err = ledger.Write(ctx, ca.PutSetting{Name: keylessSetting, Value: text})
@@ -232,7 +232,7 @@ func storeKeyless(ctx context.Context, ledger *audit.Ledger, records []keyless.R
 }
 
 // loadKeyless leaves out a damaged row, which must not keep the CAs that have keys from starting (P13).
-func loadKeyless(ctx context.Context, db *tables.Store, log *slog.Logger) (all keyless.Issuers, err error) {
+func loadKeyless(ctx context.Context, db *tables.Store, log *slog.Logger) (all lostissuer.Issuers, err error) {
 	text, err := db.Setting(ctx, keylessSetting)
 	if errors.Is(err, audit.ErrNotFound) {
 		return nil, nil
@@ -241,9 +241,9 @@ func loadKeyless(ctx context.Context, db *tables.Store, log *slog.Logger) (all k
 		return nil, fmt.Errorf("reading the CAs that were not restored: %w", err)
 	}
 
-	var records []keyless.Record
+	var records []lostissuer.Record
 	if err = json.Unmarshal(text, &records); err == nil {
-		all, err = keyless.Load(records)
+		all, err = lostissuer.Load(records)
 	}
 	if err != nil {
 		log.Error("ALARM: the last CRLs of the CAs that were not restored cannot be served", "err", err)

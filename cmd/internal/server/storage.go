@@ -21,7 +21,7 @@ import (
 	"chancery/hsmstore/protocol"
 	"chancery/internal/egress"
 	"chancery/ops/backup/sets"
-	"chancery/ops/recovery"
+	"chancery/ops/replay"
 )
 
 // storage is the first of a server's three stages: the database, the journals, the audit log and the HSM cluster. There need not be a CA in
@@ -127,7 +127,7 @@ func (s *storage) openLedger(ctx context.Context) (err error) {
 		Build:                s.build,
 		Journal:              s.journal,
 		Decisions:            s.decisions,
-		DecisionRows:         recovery.NewTable(features.All()).DecisionRows,
+		DecisionRows:         replay.NewTable(features.All()).DecisionRows,
 		Anchor:               anchor,
 		Log:                  s.log,
 		Shared:               s.db.Shared(),

@@ -10,7 +10,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/cmd/internal/config"
 	"chancery/dbstore/tables"
 	"chancery/hsmstore"
@@ -112,7 +112,7 @@ func readStart(ctx context.Context, db *tables.Store) (s protocol.Start, err err
 		}
 	}
 
-	err = db.CA().RevocationsOf(ctx, s.Roots, func(row verify.RevocationRow) error {
+	err = db.CA().RevocationsOf(ctx, s.Roots, func(row integrity.RevocationRow) error {
 		s.Revocations = append(s.Revocations, protocol.Revocation{
 			Issuer: row.Issuer, Serial: row.Serial, Shard: row.Shard, Reason: row.Reason,
 			Until: max(row.NotAfter.Unix(), row.ListedUntil.Unix()),

@@ -27,7 +27,7 @@ func serverWith(current, expired []krl.Entry) Send {
 	}
 }
 
-func TestAServiceAccountNeverLosesARevocation(t *testing.T) {
+func TestAHostNeverLosesARevocation(t *testing.T) {
 	type entries = []krl.Entry
 	old := krl.Entry{CA: "ca", Serial: 1}
 	later := krl.Entry{CA: "ca", Serial: 2}

@@ -14,8 +14,8 @@ import (
 	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/cmd/internal/config"
+	"chancery/dbstore/preupgrade"
 	"chancery/dbstore/tables"
-	stored "chancery/dbstore/upgrade"
 	"chancery/feature"
 	"chancery/hsmstore/hsmconfig"
 )
@@ -44,7 +44,7 @@ var releases = []struct {
 
 type check struct {
 	Plan
-	stored.Facts
+	preupgrade.Facts
 	cfg      *config.Config
 	features feature.Set
 	users    admin.History
@@ -56,7 +56,7 @@ func Check(ctx context.Context, cfg *config.Config, db *tables.Store) (plan Plan
 	if c.features, err = cfg.FeaturesOn(); err != nil {
 		return plan, err
 	}
-	if c.Facts, err = stored.Read(ctx, db.DB()); err != nil {
+	if c.Facts, err = preupgrade.Read(ctx, db.DB()); err != nil {
 		return plan, err
 	}
 	if c.users, err = db.Users().UserLists(ctx); err != nil {

@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/mod/sumdb/tlog"
 
+	"chancery/admin/approvalterms"
 	"chancery/admin/quorum"
-	"chancery/admin/terms"
 	"chancery/audit"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/journal"
@@ -215,7 +215,7 @@ func (s *Source) grantOf(ctx context.Context, hash [32]byte) (shown quorum.Resol
 		return shown, fmt.Errorf("request %s, as the audit log has it: %w", quorum.ProposalID(hash), audit.ErrNotFound)
 	}
 
-	if !terms.IsResolution(p.Action, rec.Parameters) {
+	if !approvalterms.IsResolution(p.Action, rec.Parameters) {
 		return quorum.Resolution{SignedApproval: quorum.SignedApproval{Proposal: rec.Proposal}, Parameters: rec.Parameters}, nil
 	}
 

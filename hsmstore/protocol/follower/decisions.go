@@ -4,10 +4,10 @@ import (
 	"os"
 	"time"
 
+	"chancery/admin/approvalterms"
 	"chancery/admin/quorum"
 	"chancery/admin/signlimit"
-	"chancery/admin/terms"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/logentry"
 	"chancery/hsmstore/protocol/spentapprovals"
@@ -35,11 +35,11 @@ func (r *round) grant(index uint64, e logentry.Entry) error {
 	if err != nil || quorum.ProposalHash(shown.SignedApproval.Proposal) != hash {
 		return refuse("it grants request %s, which the server has not shown", quorum.ProposalID(hash))
 	}
-	if terms.MayChangeSigningLimits(p.Action) && quorum.ParametersDigest(shown.Parameters) != p.Parameters {
+	if approvalterms.MayChangeSigningLimits(p.Action) && quorum.ParametersDigest(shown.Parameters) != p.Parameters {
 		return refuse("the server has not shown the parameters of request %s", quorum.ProposalID(hash))
 	}
 
-	if terms.IsResolution(p.Action, shown.Parameters) {
+	if approvalterms.IsResolution(p.Action, shown.Parameters) {
 		if err := statelog.Resolve(r.folder, shown); err != nil {
 			return err
 		}
@@ -134,8 +134,10 @@ func keepUserList(folder protocol.SignerFolder, c protocol.UserListChain) error 
 	return writeJSON(userListPath(folder, c.Current()), c.Changes[len(c.Changes)-1].UserList)
 }
 
-// Evaluation returns an evaluator of signed approvals that knows only what a signer has verified itself, and when the users last changed.
-func Evaluation(folder protocol.SignerFolder, set *signlimit.Set, clock signlimit.Clock) (e terms.Evaluation, since time.Time, err error) {
+// Evaluator returns an evaluator of signed approvals that knows only what a signer has verified itself, and when the users last changed.
+func Evaluator(
+	folder protocol.SignerFolder, set *signlimit.Set, clock signlimit.Clock,
+) (e approvalterms.Evaluator, since time.Time, err error) {
 	a, err := statelog.Read(folder.Authority())
 	if err != nil {
 		return e, since, err
@@ -143,8 +145,8 @@ func Evaluation(folder protocol.SignerFolder, set *signlimit.Set, clock signlimi
 
 	// No proposal matches the zeros of a state log that lacks it.
 	ledger, _ := quorum.ParseHash(a.Ledger)
-	e = terms.Evaluation{
-		SigningLimits: set, Clock: clock, Ledger: base.LedgerID(ledger), Tenure: a.Tenure, OwnKeys: spentapprovals.Of(folder).OwnKey,
+	e = approvalterms.Evaluator{
+		SigningLimits: set, Clock: clock, Ledger: logformat.LedgerID(ledger), Tenure: a.Tenure, OwnKeys: spentapprovals.Of(folder).OwnKey,
 	}
 
 	// The first user list has no file. Without the list, only requests of the present tenure count.

@@ -7,8 +7,8 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"chancery/admin"
+	"chancery/admin/approvalterms"
 	"chancery/admin/quorum"
-	"chancery/admin/terms"
 	"chancery/audit"
 	"chancery/hsmstore/internal/officertest"
 	"chancery/hsmstore/protocol"
@@ -135,18 +135,18 @@ func TestAReleaseLastsWhileItsVotersAreAQuorum(t *testing.T) {
 		expect.ErrorIs(t, "its grant", s.grant(quorum.Resolution{SignedApproval: change.SignedApproval}), nil)
 		expect.ErrorIs(t, "the removal", s.changeUsers(change), nil)
 
-		evaluation, _, err := follower.Evaluation(s.folder, nil, terms.Evaluation{}.Clock)
-		expect.ErrorIs(t, "Evaluation", err, nil)
-		_, err = evaluation.CheckVotes(votes, nil, true)
+		evaluator, _, err := follower.Evaluator(s.folder, nil, approvalterms.Evaluator{}.Clock)
+		expect.ErrorIs(t, "Evaluator", err, nil)
+		_, err = evaluator.CheckVotes(votes, nil, true)
 		expect.Outcome(t, "a signature without "+removed, err, want)
-		_, err = evaluation.CheckVotes(votes, nil, false)
+		_, err = evaluator.CheckVotes(votes, nil, false)
 		expect.Error(t, "a certificate without "+removed, err, "not those in force")
 	}
 }
 
 func TestAnApprovalThatAnotherNodeHasUsedIsSpent(t *testing.T) {
 	s := newSigner(t)
-	use := terms.Use{Request: [32]byte{5}, Index: 3, Message: sha256.Sum256([]byte{1})}
+	use := approvalterms.Use{Request: [32]byte{5}, Index: 3, Message: sha256.Sum256([]byte{1})}
 	naming := func(l *audit.Leaf) {
 		l.Fields = append(l.Fields, audit.Field{Tag: audit.TagApproval, Value: use.Name()})
 	}

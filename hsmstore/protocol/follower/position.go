@@ -15,7 +15,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"chancery/admin/quorum"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/spentapprovals"
@@ -25,9 +25,9 @@ import (
 
 // Position is how far a signer has read the audit log and its workers' journals.
 type Position struct {
-	Round      uint64    `json:"round"` // how often it has been written
-	Tree       base.Tree `json:"tree"`
-	Checkpoint tlog.Tree `json:"checkpoint"` // the newest tree that the workers may sign
+	Round      uint64         `json:"round"` // how often it has been written
+	Tree       logformat.Tree `json:"tree"`
+	Checkpoint tlog.Tree      `json:"checkpoint"` // the newest tree that the workers may sign
 
 	// Known is the size up to which the signer got the decisions at its start. It is 0 once the server has shown all entries.
 	Known uint64 `json:"known,omitzero"`

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"time"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/logentry"
 	"chancery/internal/safefile"
@@ -195,9 +195,9 @@ func CheckCRL(tbs, algorithm []byte, revoked map[string]protocol.Revocation, now
 
 // coversShard reports whether a client could take a CRL for the CRL of a shard.
 func coversShard(crl *x509.RevocationList, shard uint64) bool {
-	urls := base.DistributionPoints(crl)
+	urls := logformat.DistributionPoints(crl)
 	return len(urls) == 0 || slices.ContainsFunc(urls, func(url string) bool {
-		n, known := base.ShardOfURL(url)
+		n, known := logformat.ShardOfURL(url)
 		return !known || n == shard
 	})
 }

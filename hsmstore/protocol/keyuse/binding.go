@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/pgptrailer"
@@ -26,13 +26,13 @@ import (
 // Binding is what a message is checked against: the key's algorithm, the purpose and issuer name that were fixed at its generation (as
 // CKA_LABEL and CKA_SUBJECT of an object that cannot be modified), and the audit log and token that it belongs to.
 type Binding struct {
-	Purpose    base.Purpose
+	Purpose    logformat.Purpose
 	Identifier []byte // AlgorithmIdentifier DER of its signatures
 	Hash       crypto.Hash
 	Subject    []byte // Name DER; issuer keys only
 	SPKIHash   [32]byte
 	Origin     string // checkpoint origin; checkpoint keys only
-	Ledger     base.LedgerID
+	Ledger     logformat.LedgerID
 	Serial     string // of the token; "" in the server's own check, which comes before an HSM is chosen
 }
 
@@ -71,26 +71,26 @@ type Parsed struct {
 }
 
 // parsers is the whole policy: what each purpose may sign besides the key proof. A purpose that is not listed signs nothing.
-var parsers = map[base.Purpose]func(*Binding, []byte) (Parsed, error){
-	base.PurposeIssuer:     parseIssuer,
-	base.PurposeOCSP:       parseOCSP,
-	base.PurposeCode:       orRequest(parseCode),
-	base.PurposeDocument:   orRequest(parseDocument),
-	base.PurposeTimestamp:  orRequest(func(b *Binding, m []byte) (Parsed, error) { return parseAttributes(b, m, oidTSTInfo) }),
-	base.PurposeCheckpoint: parseCheckpoint,
-	base.PurposeProbe:      parseProbe,
-	base.PurposeSecret:     parseSecret,
-	base.PurposeOpenPGP:    parseOpenPGP,
-	base.PurposeDigest:     parseDigest,
-	base.PurposeEncryption: parseSeal,
-	base.PurposeDecrypt:    parseDecrypt,
-	base.PurposeEnvelope:   parseEnvelope,
-	base.PurposeSSHUser:    parseSSH(ssh.UserCert),
-	base.PurposeSSHHost:    parseSSH(ssh.HostCert),
+var parsers = map[logformat.Purpose]func(*Binding, []byte) (Parsed, error){
+	logformat.PurposeIssuer:     parseIssuer,
+	logformat.PurposeOCSP:       parseOCSP,
+	logformat.PurposeCode:       orRequest(parseCode),
+	logformat.PurposeDocument:   orRequest(parseDocument),
+	logformat.PurposeTimestamp:  orRequest(func(b *Binding, m []byte) (Parsed, error) { return parseAttributes(b, m, oidTSTInfo) }),
+	logformat.PurposeCheckpoint: parseCheckpoint,
+	logformat.PurposeProbe:      parseProbe,
+	logformat.PurposeSecret:     parseSecret,
+	logformat.PurposeOpenPGP:    parseOpenPGP,
+	logformat.PurposeDigest:     parseDigest,
+	logformat.PurposeEncryption: parseSeal,
+	logformat.PurposeDecrypt:    parseDecrypt,
+	logformat.PurposeEnvelope:   parseEnvelope,
+	logformat.PurposeSSHUser:    parseSSH(ssh.UserCert),
+	logformat.PurposeSSHHost:    parseSSH(ssh.HostCert),
 }
 
 // SignsAnything reports whether keys of a purpose may sign at all.
-func SignsAnything(p base.Purpose) bool { return parsers[p] != nil }
+func SignsAnything(p logformat.Purpose) bool { return parsers[p] != nil }
 
 // Parse parses a message as the key's purpose requires, and refuses whatever it does not recognize. Every error wraps
 // protocol.ErrRefused and says what was expected.
@@ -117,21 +117,21 @@ func (b *Binding) Parse(message []byte) (Parsed, error) {
 
 // DigestToSign returns the value that is signed for a message which [Binding.Parse] has accepted. That is the message's digest,
 // except for the purposes whose messages carry a hash state, a digest or a ciphertext. sum is the message's SHA-256.
-func DigestToSign(a *keyalg.Algorithm, purpose base.Purpose, message []byte, sum [32]byte) []byte {
+func DigestToSign(a *keyalg.Algorithm, purpose logformat.Purpose, message []byte, sum [32]byte) []byte {
 	// A key proof is hashed like any other message, whatever the purpose.
 	proof := bytes.HasPrefix(message, []byte(proofMagic))
 	switch {
-	case purpose == base.PurposeOpenPGP && !proof:
+	case purpose == logformat.PurposeOpenPGP && !proof:
 		digest, _, err := pgptrailer.Digest(message)
 		if err != nil {
 			return nil // no key signs an empty digest; Parse has already refused the message
 		}
 		return digest
-	case purpose == base.PurposeDigest && !proof:
+	case purpose == logformat.PurposeDigest && !proof:
 		return message[len(digestMagic):]
-	case purpose == base.PurposeDecrypt && !proof:
+	case purpose == logformat.PurposeDecrypt && !proof:
 		return message[len(decryptMagic):]
-	case purpose == base.PurposeEnvelope && bytes.HasPrefix(message, []byte(envelopeMagic)):
+	case purpose == logformat.PurposeEnvelope && bytes.HasPrefix(message, []byte(envelopeMagic)):
 		e, _ := EnvelopeIn(purpose, message) // Parse has refused any other
 		return e.Ciphertext
 	case a.Hash == crypto.SHA256:

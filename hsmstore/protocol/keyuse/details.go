@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"chancery/admin/signlimit"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/journal"
 )
 
@@ -52,9 +52,9 @@ func (k Kind) IsAnnouncedBy(op uint16) bool { return slices.Contains(kinds[k].op
 // Details describes the messages of a request for the journal. p is the result for the last message.
 func (p Parsed) Details(messages [][]byte) journal.Details {
 	// An encryption key's proof is known by its whole hash, like any other message.
-	var purpose base.Purpose
+	var purpose logformat.Purpose
 	if p.Kind == KindSeal {
-		purpose = base.PurposeEncryption
+		purpose = logformat.PurposeEncryption
 	}
 
 	d := journal.Details{Kind: p.Kind.String(), Names: p.Principals}

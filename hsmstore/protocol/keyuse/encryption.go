@@ -6,7 +6,7 @@ import (
 	"errors"
 	"slices"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 )
 
 // An encryption key computes one thing: the key of one message, as a single round of the counter mode of NIST SP 800-108r1 §4.1:
@@ -56,9 +56,9 @@ func isSealContext(b []byte) bool {
 
 // Subject returns the identifier of a message within a batch, which is its SHA-256. For encryption it is shorter: the first 4 bytes of the
 // nonce, which are a time and keep the index of uses in order, and 12 bytes of the hash, which tell apart the ciphertexts of that second.
-func Subject(purpose base.Purpose, message []byte) []byte {
+func Subject(purpose logformat.Purpose, message []byte) []byte {
 	sum := sha256.Sum256(message)
-	if at := len(sealHead) + 1; purpose == base.PurposeEncryption && len(message) >= at+4 {
+	if at := len(sealHead) + 1; purpose == logformat.PurposeEncryption && len(message) >= at+4 {
 		return slices.Concat(message[at:at+4], sum[:12])
 	}
 	return sum[:]

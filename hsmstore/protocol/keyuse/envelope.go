@@ -9,7 +9,7 @@ import (
 	"golang.org/x/crypto/cryptobyte"
 	cbasn1 "golang.org/x/crypto/cryptobyte/asn1"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 )
 
 // A key of the purpose envelope belongs to a SCEP server (RFC 8894 §2.1.2). It decrypts content keys and signs replies.
@@ -32,9 +32,9 @@ func (e Envelope) Message() []byte {
 }
 
 // EnvelopeIn returns the envelope in a message, if it is well-formed and the purpose is envelope.
-func EnvelopeIn(purpose base.Purpose, message []byte) (e Envelope, ok bool) {
+func EnvelopeIn(purpose logformat.Purpose, message []byte) (e Envelope, ok bool) {
 	rest, ok := bytes.CutPrefix(message, []byte(envelopeMagic))
-	if !ok || purpose != base.PurposeEnvelope {
+	if !ok || purpose != logformat.PurposeEnvelope {
 		return e, false
 	}
 

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/crypto/cryptobyte"
 	cbasn1 "golang.org/x/crypto/cryptobyte/asn1"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 )
 
 // outerElement returns the contents of a message that is exactly one DER element with this tag, without trailing bytes.
@@ -117,7 +117,7 @@ var requestVersion = []byte{2, 1, 0}
 func parseRequest(b *Binding, s cryptobyte.String) (Parsed, error) {
 	var subject, spki, attributes cryptobyte.String
 	hasSubject := s.Skip(len(requestVersion)) && s.ReadASN1Element(&subject, cbasn1.SEQUENCE)
-	subjectAllowed := b.Purpose != base.PurposeIssuer || b.isBoundName(subject)
+	subjectAllowed := b.Purpose != logformat.PurposeIssuer || b.isBoundName(subject)
 	if !hasSubject || !subjectAllowed {
 		return Parsed{}, fmt.Errorf("CertificationRequestInfo: subject is not the name that the key is bound to")
 	}

@@ -7,7 +7,7 @@ import (
 	cbasn1 "golang.org/x/crypto/cryptobyte/asn1"
 
 	"chancery/admin/signlimit"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 )
 
 // forms says how signing limits evaluate each kind of message. A kind that is not listed is above every limit.
@@ -52,8 +52,8 @@ func Enclose(messages, contents [][]byte) [][]byte {
 }
 
 // Unpack is the inverse of [Enclose], for a key of a purpose.
-func Unpack(purpose base.Purpose, enclosed [][]byte) (messages, contents [][]byte) {
-	if purpose != base.PurposeTimestamp {
+func Unpack(purpose logformat.Purpose, enclosed [][]byte) (messages, contents [][]byte) {
+	if purpose != logformat.PurposeTimestamp {
 		return enclosed, nil
 	}
 

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 )
 
 // parseCheckpoint accepts the body of a checkpoint of this audit log without extension lines (C2SP tlog-checkpoint): origin, decimal size,
@@ -55,7 +55,7 @@ const proofMagic = "chancery/key-proof/v1\n"
 
 // ProofText returns the challenge by which a copy of a key proves that it is present (docs/reference/encodings.md, key proof).
 // serial is the token's.
-func ProofText(ledger base.LedgerID, spkiHash [32]byte, serial string, nonce [32]byte) []byte {
+func ProofText(ledger logformat.LedgerID, spkiHash [32]byte, serial string, nonce [32]byte) []byte {
 	return fmt.Appendf(nil, "%s%x\n%x\n%s\n%x\n", proofMagic, ledger[:], spkiHash[:], serial, nonce[:])
 }
 
@@ -78,7 +78,7 @@ func parseProof(b *Binding, message []byte) (Parsed, error) {
 		serial = lines[3]
 	}
 
-	ledgerKnown := b.Ledger != (base.LedgerID{})
+	ledgerKnown := b.Ledger != (logformat.LedgerID{})
 	if !ledgerKnown || string(message) != string(ProofText(b.Ledger, b.SPKIHash, serial, [32]byte(nonce))) {
 		return Parsed{}, fmt.Errorf("key proof: audit log, key and token must be this audit log, this key and this token")
 	}

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/crypto/cryptobyte"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 )
 
 const (
@@ -72,7 +72,7 @@ const (
 type Entry struct {
 	Kind   uint8
 	Op     uint16
-	Ledger base.LedgerID
+	Ledger logformat.LedgerID
 	Time   time.Time
 	Closes uint64 // the index of the intent that it closes
 
@@ -141,7 +141,7 @@ func (e Entry) Number(tag Tag) (n uint64) {
 
 // Attempts returns how many signatures a closing entry says that HSMs were asked for.
 func (e Entry) Attempts() (sum int) {
-	items, _ := base.ParseList(e.Get(TagAttempts))
+	items, _ := logformat.ParseList(e.Get(TagAttempts))
 	for i := 1; i < len(items); i += 2 {
 		var n uint32
 		count := cryptobyte.String(items[i])
@@ -153,7 +153,7 @@ func (e Entry) Attempts() (sum int) {
 
 // Origin returns the name under which witnesses know an audit log, given its entry 0. The server's word for it is not enough, because a
 // witness may also serve a log of the intruder's.
-func Origin(id base.LedgerID, genesis []byte) (string, error) {
+func Origin(id logformat.LedgerID, genesis []byte) (string, error) {
 	e, err := Read(genesis)
 	if err != nil {
 		return "", err
@@ -161,10 +161,10 @@ func Origin(id base.LedgerID, genesis []byte) (string, error) {
 
 	withoutID := bytes.Clone(genesis)
 	clear(withoutID[ledgerAt:][:len(id)])
-	if base.Digest("ledger", withoutID) != id {
+	if logformat.Digest("ledger", withoutID) != id {
 		return "", errors.New("entry 0 is that of another audit log")
 	}
-	return base.Origin(string(e.Get(TagDomain)), id), nil
+	return logformat.Origin(string(e.Get(TagDomain)), id), nil
 }
 
 // Digests identifies the messages that an intent announces, one after the other, each with size bytes: the SHA-256, or for encryption the

@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/protocol"
 )
@@ -125,7 +125,7 @@ func secretsPipe(o Order) (*os.File, error) {
 	if o.Keeper == nil {
 		items = append(items, []byte(userPIN))
 	}
-	list := base.EncodeList(items...)
+	list := logformat.EncodeList(items...)
 	defer clear(list)
 
 	_, err = w.Write(list)

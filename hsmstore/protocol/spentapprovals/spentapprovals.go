@@ -31,10 +31,10 @@ import (
 	"strings"
 	"time"
 
+	"chancery/admin/approvalterms"
 	"chancery/admin/quorum"
 	"chancery/admin/signlimit"
-	"chancery/admin/terms"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/protocol"
 	"chancery/internal/safefile"
 )
@@ -63,7 +63,7 @@ func (r Records) path(kind string, hash [32]byte) string {
 const slotSize = 64
 
 // Spent returns how a certificate or a signature of a request was used, or nil if it was not.
-func (r Records) Spent(request [32]byte, index int64) (*terms.Use, error) {
+func (r Records) Spent(request [32]byte, index int64) (*approvalterms.Use, error) {
 	file, err := os.Open(r.path("spent", request))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -81,7 +81,7 @@ func (r Records) Spent(request [32]byte, index int64) (*terms.Use, error) {
 		return nil, nil
 	}
 
-	use := &terms.Use{Request: request, Index: index, Message: [32]byte(slot[:32])}
+	use := &approvalterms.Use{Request: request, Index: index, Message: [32]byte(slot[:32])}
 	if seconds := binary.BigEndian.Uint64(slot[32:]); seconds != 0 {
 		use.Claimed = time.Unix(int64(seconds), 0).UTC()
 	}
@@ -90,7 +90,7 @@ func (r Records) Spent(request [32]byte, index int64) (*terms.Use, error) {
 
 // CheckUnspent returns [ErrSpent] if the use was spent on another message. The same one may be signed again, as failover and the
 // resumption after a crash need.
-func (r Records) CheckUnspent(use terms.Use) error {
+func (r Records) CheckUnspent(use approvalterms.Use) error {
 	earlier, err := r.Spent(use.Request, use.Index)
 	if err != nil {
 		return err
@@ -102,7 +102,7 @@ func (r Records) CheckUnspent(use terms.Use) error {
 }
 
 // Spend is [Records.CheckUnspent], and has flushed the use to disk when it returns nil.
-func (r Records) Spend(use terms.Use) error {
+func (r Records) Spend(use approvalterms.Use) error {
 	unlock, err := r.lock()
 	if err != nil {
 		return err
@@ -121,7 +121,7 @@ func (r Records) Spend(use terms.Use) error {
 }
 
 // SpendElsewhere records a use that the audit log has, unless the signer has spent that approval itself.
-func (r Records) SpendElsewhere(use terms.Use) error {
+func (r Records) SpendElsewhere(use approvalterms.Use) error {
 	if earlier, err := r.Spent(use.Request, use.Index); err != nil || earlier != nil {
 		return err
 	}
@@ -131,7 +131,7 @@ func (r Records) SpendElsewhere(use terms.Use) error {
 	return nil
 }
 
-func (r Records) write(use terms.Use) error {
+func (r Records) write(use approvalterms.Use) error {
 	var slot [slotSize]byte
 	copy(slot[:], use.Message[:])
 	if !use.Claimed.IsZero() {
@@ -186,7 +186,7 @@ func (r Records) OwnKey(spki [32]byte) (signlimit.OwnKey, bool) {
 	}
 
 	purpose, name, _ := strings.Cut(strings.TrimSuffix(string(text), "\n"), " ")
-	id, err := base.ParsePurpose(purpose)
+	id, err := logformat.ParsePurpose(purpose)
 	return signlimit.OwnKey{Name: name, Purpose: id}, err == nil
 }
 

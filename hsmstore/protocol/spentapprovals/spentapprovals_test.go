@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"chancery/admin/approvalterms"
 	"chancery/admin/signlimit"
-	"chancery/admin/terms"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/spentapprovals"
 	"chancery/test/kit/expect"
@@ -26,7 +26,7 @@ func newRecords(t *testing.T) spentapprovals.Records {
 
 func TestEachIndexIsSpentOnOneMessage(t *testing.T) {
 	r := newRecords(t)
-	use := terms.Use{Request: [32]byte{1}, Index: 7, Message: [32]byte{1}, Claimed: time.Unix(1_900_000_000, 0).UTC()}
+	use := approvalterms.Use{Request: [32]byte{1}, Index: 7, Message: [32]byte{1}, Claimed: time.Unix(1_900_000_000, 0).UTC()}
 	expect.Outcome(t, "the first use", r.Spend(use), "")
 	expect.Outcome(t, "the same bytes", r.Spend(use), "")
 
@@ -39,7 +39,7 @@ func TestEachIndexIsSpentOnOneMessage(t *testing.T) {
 	for _, use.Index = range []int64{6, 8} {
 		expect.Outcome(t, "a neighbouring index", r.Spend(use), "")
 	}
-	expect.Outcome(t, "another request", r.Spend(terms.Use{Request: [32]byte{2}, Index: 7, Message: [32]byte{2}}), "")
+	expect.Outcome(t, "another request", r.Spend(approvalterms.Use{Request: [32]byte{2}, Index: 7, Message: [32]byte{2}}), "")
 }
 
 func TestOneOfConcurrentUsesWins(t *testing.T) {
@@ -49,7 +49,7 @@ func TestOneOfConcurrentUsesWins(t *testing.T) {
 	var all sync.WaitGroup
 	for i := range byte(8) {
 		all.Go(func() {
-			if r.Spend(terms.Use{Message: [32]byte{1, i}}) == nil {
+			if r.Spend(approvalterms.Use{Message: [32]byte{1, i}}) == nil {
 				won.Add(1)
 			}
 		})
@@ -60,7 +60,7 @@ func TestOneOfConcurrentUsesWins(t *testing.T) {
 
 func TestOwnKeysAreRemembered(t *testing.T) {
 	r := newRecords(t)
-	key := signlimit.OwnKey{Name: "release.v2", Purpose: base.PurposeCode}
+	key := signlimit.OwnKey{Name: "release.v2", Purpose: logformat.PurposeCode}
 	expect.Outcome(t, "RecordOwnKey", r.RecordOwnKey([32]byte{1}, key), "")
 
 	got, _ := r.OwnKey([32]byte{1})

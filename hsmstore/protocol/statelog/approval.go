@@ -9,7 +9,7 @@ import (
 	"unicode"
 
 	"chancery/admin/quorum"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/spentapprovals"
 )
@@ -85,7 +85,7 @@ func accept(s protocol.Setup, m protocol.Approval, now time.Time) error {
 	}
 	if s.Guarded() {
 		request := quorum.ProposalHash(m.SignedApproval.Proposal)
-		if err := spentapprovals.Of(s.Folder).CheckInForce(request, spentapprovals.Use{Intent: base.NoIndex}); err != nil {
+		if err := spentapprovals.Of(s.Folder).CheckInForce(request, spentapprovals.Use{Intent: logformat.NoIndex}); err != nil {
 			return err
 		}
 	}
@@ -143,7 +143,7 @@ func checkSignedApproval(m protocol.Approval, a *Account, unrecorded []quorum.Te
 		}
 	}
 
-	acts, n, err := m.SignedApproval.Check(base.LedgerID(ledger), tenure.Trusted(m.SignedApproval), begun)
+	acts, n, err := m.SignedApproval.Check(logformat.LedgerID(ledger), tenure.Trusted(m.SignedApproval), begun)
 	if err != nil {
 		return "", err
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"chancery/admin/quorum"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/protocol"
 )
 
@@ -185,7 +185,7 @@ func (a *Account) recordResolution(ledgerID string, r quorum.Resolution, tenure 
 		return nil
 	}
 
-	p, err := r.Check(base.LedgerID(ledger), tenure.Trusted(&r.SignedApproval))
+	p, err := r.Check(logformat.LedgerID(ledger), tenure.Trusted(&r.SignedApproval))
 	if err != nil {
 		return err
 	}

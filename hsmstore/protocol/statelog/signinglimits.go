@@ -12,9 +12,9 @@ import (
 	"sync"
 	"time"
 
+	"chancery/admin/approvalterms"
 	"chancery/admin/quorum"
 	"chancery/admin/signlimit"
-	"chancery/admin/terms"
 	"chancery/hsmstore/protocol"
 	"chancery/internal/safefile"
 )
@@ -25,7 +25,7 @@ const signingLimitsFile = "hsm-signer.ceilings"
 
 // recordSigningLimits records the signing limits in the terms of a verified resolution.
 func (a *Account) recordSigningLimits(action string, parameters []byte) error {
-	t, err := terms.Of(action, parameters)
+	t, err := approvalterms.Of(action, parameters)
 	if err != nil {
 		return fmt.Errorf("%w: %w", quorum.ErrNotGranted, err)
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"chancery/admin/quorum"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/protocol"
 )
 
@@ -70,7 +70,7 @@ func (a *Account) NewUserLists(c protocol.UserListChain) (learn []quorum.Tenure,
 
 		// The same officers may serve another CA, whose decisions do not count here.
 		p, err := quorum.DecodeProposal(change.SignedApproval.Proposal)
-		inThisLedger := err == nil && p.Ledger == base.LedgerID(ledger)
+		inThisLedger := err == nil && p.Ledger == logformat.LedgerID(ledger)
 		if !inThisLedger {
 			return nil, fmt.Errorf("%w: version %d of the list of users was approved in another audit log",
 				quorum.ErrNotGranted, change.UserList.Version)

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"chancery/admin/signlimit"
-	"chancery/audit/base"
 	"chancery/audit/cosign"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/protocol/logentry"
 )
 
@@ -32,7 +32,7 @@ type Evidence struct {
 // Request is what a key is asked to sign, and under which intent.
 type Request struct {
 	signlimit.Request
-	Ledger   base.LedgerID
+	Ledger   logformat.LedgerID
 	SPKIHash [32]byte
 	Intent   uint64
 }

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/mod/sumdb/tlog"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/follower"
 	"chancery/hsmstore/protocol/refusals"
@@ -86,10 +86,10 @@ func (s *service) report() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	digest := base.Digest("signer-report", text)
+	digest := logformat.Digest("signer-report", text)
 	signature, err := ecdsa.SignASN1(rand.Reader, identity, digest[:])
 	if err != nil {
 		return nil, fmt.Errorf("signing the report: %w", err)
 	}
-	return base.EncodeList(text, spki, signature), nil
+	return logformat.EncodeList(text, spki, signature), nil
 }

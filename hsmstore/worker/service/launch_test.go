@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/follower"
 	"chancery/hsmstore/protocol/refusals"
@@ -90,12 +90,12 @@ func TestReportIsSignedByTheIdentityKey(t *testing.T) {
 	expect.ErrorIs(t, "Identity", err, nil)
 	report, err := s.report()
 	expect.ErrorIs(t, "report", err, nil)
-	items, err := base.ParseList(report)
+	items, err := logformat.ParseList(report)
 	expect.ErrorIs(t, "its items", err, nil)
 
 	identity, spki, err := protocol.ParseIdentity(s.identity)
 	expect.ErrorIs(t, "ParseIdentity", err, nil)
-	digest := base.Digest("signer-report", items[0])
+	digest := logformat.Digest("signer-report", items[0])
 	expect.Equal(t, "the key", items[1], spki)
 	expect.Equal(t, "whether the signature verifies", ecdsa.VerifyASN1(&identity.PublicKey, digest[:], items[2]), true)
 	expect.Contains(t, "the statement", string(items[0]), `"alarm_count":1,"alarms":[{"number":1,`)

@@ -50,7 +50,7 @@ var Faults = []Fault{
 	},
 	{
 		Name: "limit-counted-per-node", Nodes: 3, Finding: `(key hourly in the hour \S+|total of the key limited): (no order|the check)`,
-		File: "dbstore/uses/quotas.go",
+		File: "dbstore/keyusage/quotas.go",
 		Old:  "hour, n := p.At.Unix()/3600, int64(p.Uses)",
 		New:  "hour, n := p.At.Unix()/3600, int64(p.Uses); if PLANTED { copy(p.Counter[:], plant.Node) }",
 	},

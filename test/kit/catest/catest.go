@@ -19,11 +19,11 @@ import (
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/ca"
 	"chancery/ca/adopt"
 	"chancery/ca/certprofile"
-	"chancery/ca/drill"
+	"chancery/ca/firedrill"
 	"chancery/ca/revocation"
 	"chancery/dbstore"
 	"chancery/dbstore/tables"
@@ -56,7 +56,7 @@ type Node struct {
 	*ca.Authority
 	Publisher *revocation.Publisher
 	Revoker   *revocation.Revoker
-	Drills    *drill.Service
+	Drills    *firedrill.Service
 }
 
 // NewNode builds the parts of the CA from one configuration.
@@ -67,7 +67,7 @@ func NewNode(ctx context.Context, cfg ca.Config) (*Node, error) {
 	}
 
 	publisher := revocation.NewPublisher(a.Registry, cfg)
-	return &Node{Authority: a, Publisher: publisher, Revoker: revocation.NewRevoker(a, publisher, cfg), Drills: drill.New(a, cfg)}, nil
+	return &Node{Authority: a, Publisher: publisher, Revoker: revocation.NewRevoker(a, publisher, cfg), Drills: firedrill.New(a, cfg)}, nil
 }
 
 // OddName is a subject that would break out of any text template (CA-27).
@@ -384,7 +384,7 @@ func (h *CA) Revoke(t testing.TB, serial string, reason ca.Reason) {
 }
 
 // Verify runs the auditor's check over the whole ledger.
-func (h *CA) Verify(t testing.TB) verify.Report {
+func (h *CA) Verify(t testing.TB) integrity.Report {
 	t.Helper()
 
 	j, err := os.Open(h.journalPath())
@@ -393,7 +393,7 @@ func (h *CA) Verify(t testing.TB) verify.Report {
 	}
 	defer j.Close()
 
-	r, err := verify.Ledger(t.Context(), h.DB.VerifySource(), j)
+	r, err := integrity.Ledger(t.Context(), h.DB.VerifySource(), j)
 	if err != nil {
 		t.Fatalf("the ledger does not verify: %v", err)
 	}

@@ -11,7 +11,7 @@ import (
 	"chancery/acme"
 	"chancery/admin"
 	"chancery/ca"
-	"chancery/ca/drill"
+	"chancery/ca/firedrill"
 	"chancery/ca/renewal"
 	"chancery/ca/revocation"
 	"chancery/internal/dn"
@@ -93,24 +93,25 @@ func (f *FakeDrills) Report(_ context.Context, entry uint64) (*ca.ReportRecord, 
 		return nil, &refusal.Error{Code: refusal.NotFound}
 	}
 
-	d := drill.Report{
+	d := firedrill.Report{
 		Version: 1, Issuer: "issuing", Successor: "issuing-2", Rehearsal: true, By: "officer:ada", Reason: "exercise", Begun: Start,
-		Ended: Start, Steps: []drill.Step{{What: "new issuer issuing-2 under root", State: "next"}}, Pace: drill.PaceOf(100_000, 10),
-		Entries: []drill.Entry{{Index: 3, Time: Start, What: "policy profile tls-server, active"}},
-		Toll: drill.Toll{
-			Certificates: 3, Refused: 1, Waiting: 2, Rules: []drill.TollCount{
+		Ended: Start, Steps: []firedrill.Step{{What: "new issuer issuing-2 under root", State: "next"}},
+		Pace:    firedrill.PaceOf(100_000, 10),
+		Entries: []firedrill.Entry{{Index: 3, Time: Start, What: "policy profile tls-server, active"}},
+		Toll: firedrill.Toll{
+			Certificates: 3, Refused: 1, Waiting: 2, Rules: []firedrill.TollCount{
 				{What: "csr.subjectPublicKeyInfo", Certificates: 1, Example: "<b>blocked"},
-			}, People: []drill.TollCount{{What: "machine:build", Certificates: 2}}, Cases: []drill.TollOfCase{
-				{Serial: "4f2a", Names: []string{"dns:a.lab"}, Requester: "machine:build", Why: drill.WaitsPerson},
+			}, People: []firedrill.TollCount{{What: "machine:build", Certificates: 2}}, Cases: []firedrill.TollOfCase{
+				{Serial: "4f2a", Names: []string{"dns:a.lab"}, Requester: "machine:build", Why: firedrill.WaitsPerson},
 			}, More: 5,
 		},
 	}
 
 	if s := f.Evil; s != "" {
-		d.Successor, d.By, d.Reason, d.Steps[0] = s, s, s, drill.Step{What: s, State: "next"}
-		d.Entries[0].What, d.Entries[0].By, d.Toll.Rules[0], d.Toll.People[0] = s, s, drill.TollCount{What: s, Example: s},
-			drill.TollCount{What: s}
-		d.Toll.Cases[0] = drill.TollOfCase{Serial: "4f2a", Names: []string{s, s}, Requester: s, Why: s}
+		d.Successor, d.By, d.Reason, d.Steps[0] = s, s, s, firedrill.Step{What: s, State: "next"}
+		d.Entries[0].What, d.Entries[0].By, d.Toll.Rules[0], d.Toll.People[0] = s, s, firedrill.TollCount{What: s, Example: s},
+			firedrill.TollCount{What: s}
+		d.Toll.Cases[0] = firedrill.TollOfCase{Serial: "4f2a", Names: []string{s, s}, Requester: s, Why: s}
 	}
 
 	return &ca.ReportRecord{Entry: entry, Issuer: "issuing", Body: Must(json.Marshal(d))}, nil

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/dbstore/tables"
 	"chancery/test/kit/await"
 	"chancery/test/kit/program"
@@ -82,11 +82,11 @@ func (s *Site) SignedHead() string {
 
 // AuditVerify runs chancery audit verify, and chancery-verify on an export, and returns
 // the report of the first.
-func (s *Site) AuditVerify() verify.Report {
+func (s *Site) AuditVerify() integrity.Report {
 	s.T.Helper()
 
 	out, code := program.Run(s.T, nil, program.Chancery, "audit", "verify", "--json", "--dir", s.Dir, "--config", s.OverlayFile)
-	var rep verify.Report
+	var rep integrity.Report
 	if code != 0 {
 		s.T.Fatalf("audit verify: exit code %d\n%s", code, out)
 	}
@@ -120,7 +120,7 @@ func expectProtected(t testing.TB, chancery string, node ...string) {
 }
 
 // Settled is auditVerify at a moment when no intent is open. A running server signs CRLs and proves its keys at any time.
-func (s *Site) Settled() (rep verify.Report) {
+func (s *Site) Settled() (rep integrity.Report) {
 	s.T.Helper()
 	await.Until(s.T, "no intent is open", func() bool { rep = s.AuditVerify(); return rep.Open == 0 })
 	return rep

@@ -8,7 +8,7 @@ import (
 
 	"chancery/admin"
 	"chancery/ca"
-	"chancery/ca/drill"
+	"chancery/ca/firedrill"
 	"chancery/ca/renewal"
 	"chancery/ca/revocation"
 	"chancery/internal/refusal"
@@ -31,12 +31,12 @@ func (f fakeDrills) Replacement(_ context.Context, issuer string) (*cas.Replacem
 }
 
 func (f fakeDrills) Drill(_ context.Context, r cas.DrillRequest) (*ca.ReportRecord, error) {
-	d := drill.Report{
-		Version: 1, Issuer: r.Issuer, Successor: "issuing-2", By: r.By, Reason: r.Reason, Steps: []drill.Step{},
-		Entries: []drill.Entry{}, Pace: drill.PaceOf(1, 5),
-		Toll: drill.Toll{
-			Certificates: 1, Refused: 1, Rules: []drill.TollCount{{What: "csr", Certificates: 1}}, People: []drill.TollCount{},
-			Cases: []drill.TollOfCase{{Serial: "4f", Names: []string{"dns:a.lab"}, Why: "no"}},
+	d := firedrill.Report{
+		Version: 1, Issuer: r.Issuer, Successor: "issuing-2", By: r.By, Reason: r.Reason, Steps: []firedrill.Step{},
+		Entries: []firedrill.Entry{}, Pace: firedrill.PaceOf(1, 5),
+		Toll: firedrill.Toll{
+			Certificates: 1, Refused: 1, Rules: []firedrill.TollCount{{What: "csr", Certificates: 1}}, People: []firedrill.TollCount{},
+			Cases: []firedrill.TollOfCase{{Serial: "4f", Names: []string{"dns:a.lab"}, Why: "no"}},
 		},
 	}
 	return &ca.ReportRecord{Entry: 7, Issuer: r.Issuer, Body: Must(json.Marshal(d))}, *f.fail

@@ -18,7 +18,7 @@ import (
 	"chancery/admin/workload"
 	"chancery/api"
 	"chancery/audit"
-	"chancery/ca/answer"
+	"chancery/ca/clienterror"
 	"chancery/enrol/mounts"
 	"chancery/feature"
 	"chancery/formats"
@@ -157,7 +157,7 @@ func (b *Backend) explain(w http.ResponseWriter, r *http.Request, handlers strin
 	if refused == nil {
 		b.Log.Warn("request failed", "id", id, "err", err)
 
-		told := answer.For(err)
+		told := clienterror.For(err)
 		if !told.Transient() {
 			return Internal, "the server failed; its log has the cause under the ID " + id
 		}
@@ -170,7 +170,7 @@ func (b *Backend) explain(w http.ResponseWriter, r *http.Request, handlers strin
 		code = refusal.Denied
 	}
 	if code == Unavailable {
-		answer.Unavailable.SetRetryAfter(w.Header())
+		clienterror.Unavailable.SetRetryAfter(w.Header())
 	}
 	if code != refusal.DryRun && code != Unsupported {
 		b.Refused(audit.Refusal{Kind: "kms:" + string(code), Detail: handlers, Client: address(r)})

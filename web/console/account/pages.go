@@ -28,26 +28,26 @@ type Handlers struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Handlers) Table() kit.Table {
+func (h *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
 			{
 				Path:       "/console/account",
 				Permission: kit.SignedIn,
-				Get:        pg.page,
+				Get:        h.page,
 				Post:       savePreferences,
 				Fields:     []string{"lang", "zone", "to"},
 			},
 			{
 				Path: "/console/account/passkey", Permission: kit.SignedIn, StepUp: true,
-				Get: onUserList(addPage), Post: onUserList(pg.add), Fields: []string{"begin"},
+				Get: onUserList(addPage), Post: onUserList(h.add), Fields: []string{"begin"},
 			},
-			{Path: "/console/account/draft", Permission: kit.SignedIn, Post: onUserList(pg.draft), Fields: []string{"change"}},
+			{Path: "/console/account/draft", Permission: kit.SignedIn, Post: onUserList(h.draft), Fields: []string{"change"}},
 			{
 				Path:       "/console/account/ask",
 				Permission: kit.SignedIn,
-				Post:       onUserList(pg.submit),
+				Post:       onUserList(h.submit),
 				Fields:     approvals.SubmitFields,
 				MaxForm:    kit.LongForm,
 			},
@@ -60,12 +60,12 @@ func (pg *Handlers) Table() kit.Table {
 }
 
 // onUserList hides a handler from users of single sign-on, who have no passkeys here.
-func onUserList(h kit.Handler) kit.Handler {
+func onUserList(next kit.Handler) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
 		if r.Session.Principal.Kind != admin.ByOfficer {
 			return kit.ErrNotFound
 		}
-		return h(w, r)
+		return next(w, r)
 	}
 }
 
@@ -84,7 +84,7 @@ type pageData struct {
 }
 
 // page is GET /console/account.
-func (pg *Handlers) page(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) page(w http.ResponseWriter, r *kit.Request) error {
 	v, me := r.View("account", "me.title", nil), r.Session.Officer
 	d := pageData{MayRemove: len(me.Passkeys) > 1}
 	if ck, err := r.Cookie(kit.ZoneCookie); err == nil && kit.LoadZone(ck.Value) != nil {
@@ -98,7 +98,7 @@ func (pg *Handlers) page(w http.ResponseWriter, r *kit.Request) error {
 		d.Passkeys = append(d.Passkeys, passkeyRow{PasskeyRow: row, InUse: bytes.Equal(me.Passkeys[i].ID, r.Session.Credential)})
 	}
 
-	own, err := pg.ownEnrolments(r, admin.EnrolmentDone)
+	own, err := h.ownEnrolments(r, admin.EnrolmentDone)
 	if err != nil {
 		return err
 	}
@@ -109,7 +109,7 @@ func (pg *Handlers) page(w http.ResponseWriter, r *kit.Request) error {
 		}
 	}
 
-	pending, err := pg.Approvals.List(r.Context(), admin.Pending)
+	pending, err := h.Approvals.List(r.Context(), admin.Pending)
 	if err != nil {
 		return err
 	}

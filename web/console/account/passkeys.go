@@ -17,16 +17,16 @@ import (
 const linkLifetime = 15 * time.Minute
 
 // ownEnrolments lists the unused enrolments in a state that the user opened for their own passkeys. They change no role.
-func (pg *Handlers) ownEnrolments(r *kit.Request, state string) (out []admin.Enrolment, err error) {
-	h, err := pg.Approvals.UserLists(r.Context())
+func (h *Handlers) ownEnrolments(r *kit.Request, state string) (out []admin.Enrolment, err error) {
+	userLists, err := h.Approvals.UserLists(r.Context())
 	if err != nil {
 		return nil, err
 	}
 
-	all, err := pg.Enrolments.List(r.Context())
+	all, err := h.Enrolments.List(r.Context())
 	for _, e := range all {
 		if e.State == state && e.Name == r.Session.Officer.Name && e.By == r.Session.Principal.Requester() &&
-			len(e.Roles) == 0 && !e.Used(h) {
+			len(e.Roles) == 0 && !e.Used(userLists) {
 			out = append(out, e)
 		}
 	}
@@ -41,7 +41,7 @@ func addPage(w http.ResponseWriter, r *kit.Request) error {
 
 // add is POST of the same path: it leads to a new enrolment. Earlier enrolments are revoked, so that one user cannot take up all the links
 // that may be open.
-func (pg *Handlers) add(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) add(w http.ResponseWriter, r *kit.Request) error {
 	if !r.Fields.Has("begin") {
 		return kit.ErrBadForm
 	}
@@ -49,18 +49,18 @@ func (pg *Handlers) add(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
-	open, err := pg.ownEnrolments(r, admin.EnrolmentOpen)
+	open, err := h.ownEnrolments(r, admin.EnrolmentOpen)
 	if err != nil {
 		return err
 	}
 
 	for _, e := range slices.DeleteFunc(open, func(e admin.Enrolment) bool { return !e.Expires.After(r.Site.Now()) }) {
-		if err := pg.Enrolments.Withdraw(ctx, e.ID, e.By, ""); err != nil {
+		if err := h.Enrolments.Withdraw(ctx, e.ID, e.By, ""); err != nil {
 			return err
 		}
 	}
 
-	secret, _, err := pg.Enrolments.Open(ctx, r.Session.Officer.Name, nil, r.Session.Principal.Requester(), linkLifetime)
+	secret, _, err := h.Enrolments.Open(ctx, r.Session.Officer.Name, nil, r.Session.Principal.Requester(), linkLifetime)
 	if err != nil {
 		return err
 	}
@@ -70,15 +70,15 @@ func (pg *Handlers) add(w http.ResponseWriter, r *kit.Request) error {
 
 // allowedChanges returns the canonical parameters of each user list change that the user may request here: adding the passkeys of an
 // enrolment, by its ID, and removing a passkey that is not the last, by its hash.
-func (pg *Handlers) allowedChanges(r *kit.Request) (map[string][]byte, error) {
-	own, err := pg.ownEnrolments(r, admin.EnrolmentDone)
+func (h *Handlers) allowedChanges(r *kit.Request) (map[string][]byte, error) {
+	own, err := h.ownEnrolments(r, admin.EnrolmentDone)
 	if err != nil {
 		return nil, err
 	}
 
 	out, me := map[string][]byte{}, r.Session.Officer
 	for _, e := range own {
-		if out[e.ID], err = pg.Enrolments.Parameters(r.Context(), e); err != nil {
+		if out[e.ID], err = h.Enrolments.Parameters(r.Context(), e); err != nil {
 			return nil, err
 		}
 	}
@@ -102,8 +102,8 @@ func (pg *Handlers) allowedChanges(r *kit.Request) (map[string][]byte, error) {
 var errNotOwn = kit.Failure{Status: http.StatusConflict, Text: "error.ownPasskey"}
 
 // draft is POST /console/account/draft.
-func (pg *Handlers) draft(w http.ResponseWriter, r *kit.Request) error {
-	allowed, err := pg.allowedChanges(r)
+func (h *Handlers) draft(w http.ResponseWriter, r *kit.Request) error {
+	allowed, err := h.allowedChanges(r)
 	if err != nil {
 		return err
 	}
@@ -118,19 +118,19 @@ func (pg *Handlers) draft(w http.ResponseWriter, r *kit.Request) error {
 		return kit.InvalidRequest(err)
 	}
 
-	return pg.Drafts.SubmittedTo(urls.Account.Submit()).ShowEncoded(w, r, "account", quorum.ChangeUserList, acts, parameters)
+	return h.Drafts.SubmittedTo(urls.Account.Submit()).ShowEncoded(w, r, "account", quorum.ChangeUserList, acts, parameters)
 }
 
 // submit is POST /console/account/ask.
-func (pg *Handlers) submit(w http.ResponseWriter, r *kit.Request) error {
-	allowed, err := pg.allowedChanges(r)
+func (h *Handlers) submit(w http.ResponseWriter, r *kit.Request) error {
+	allowed, err := h.allowedChanges(r)
 	if err != nil {
 		return err
 	}
 
 	for _, parameters := range allowed {
 		if r.Fields.Get("action") == quorum.ChangeUserList && r.Fields.Get("parameters") == hex.EncodeToString(parameters) {
-			if _, err := pg.Drafts.SubmittedTo(urls.Account.Submit()).Submit(r); err != nil {
+			if _, err := h.Drafts.SubmittedTo(urls.Account.Submit()).Submit(r); err != nil {
 				return err
 			}
 			return kit.Redirect(w, urls.Account.Page())

@@ -43,19 +43,19 @@ func newAccountRow(v *kit.View, a acme.Account) accountRow {
 }
 
 // accounts is GET /console/acme/accounts.
-func (pg *Handlers) accounts(w http.ResponseWriter, r *kit.Request) error {
-	return showList(w, r, "accounts", pg.Records.ACMEAccounts, newAccountRow, func(a acme.Account) acme.Cursor {
+func (h *Handlers) accounts(w http.ResponseWriter, r *kit.Request) error {
+	return showList(w, r, "accounts", h.Records.ACMEAccounts, newAccountRow, func(a acme.Account) acme.Cursor {
 		return acme.Cursor{Created: a.Created, ID: a.ID}
 	})
 }
 
 // account is GET /console/acme/accounts/{id}.
-func (pg *Handlers) account(w http.ResponseWriter, r *kit.Request) error {
-	a, err := pg.Records.ACMEAccount(r.Context(), r.PathValue("id"))
+func (h *Handlers) account(w http.ResponseWriter, r *kit.Request) error {
+	a, err := h.Records.ACMEAccount(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
 	}
-	refused, err := pg.Records.ACMEIncidents(r.Context(), a.ID, "", kit.PerPage)
+	refused, err := h.Records.ACMEIncidents(r.Context(), a.ID, "", kit.PerPage)
 	if err != nil {
 		return err
 	}
@@ -69,17 +69,17 @@ func (pg *Handlers) account(w http.ResponseWriter, r *kit.Request) error {
 	return Bundle.Show(w, http.StatusOK, "account", v)
 }
 
-func (pg *Handlers) deactivateForm() kit.Form {
+func (h *Handlers) deactivateForm() kit.Form {
 	return kit.Form{
 		Path: "/console/acme/accounts/{id}/deactivate", Permission: rbac.RevokeCertificates, Unscoped: true, StepUp: true, EvenIfOff: true,
 		Page:  "acme",
 		Title: "deactivate.title", Explanation: "deactivate.means", ButtonID: "do-end", Danger: true,
-		Prepare: pg.prepareDeactivate, Submit: pg.deactivate,
+		Prepare: h.prepareDeactivate, Submit: h.deactivate,
 	}
 }
 
-func (pg *Handlers) prepareDeactivate(r *kit.Request, _ *kit.View, page *kit.FormPage) error {
-	a, err := pg.Records.ACMEAccount(r.Context(), r.PathValue("id"))
+func (h *Handlers) prepareDeactivate(r *kit.Request, _ *kit.View, page *kit.FormPage) error {
+	a, err := h.Records.ACMEAccount(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
 	}
@@ -90,8 +90,8 @@ func (pg *Handlers) prepareDeactivate(r *kit.Request, _ *kit.View, page *kit.For
 	return nil
 }
 
-func (pg *Handlers) deactivate(w http.ResponseWriter, r *kit.Request) error {
-	return pg.endAccess(w, r, pg.Office.Deactivate, urls.ACME.Account(r.PathValue("id")))
+func (h *Handlers) deactivate(w http.ResponseWriter, r *kit.Request) error {
+	return h.endAccess(w, r, h.Office.Deactivate, urls.ACME.Account(r.PathValue("id")))
 }
 
 func contacts(a acme.Account) string {

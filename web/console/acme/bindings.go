@@ -36,14 +36,14 @@ type listedBinding struct {
 	orphaned bool
 }
 
-func (pg *Handlers) listBindings(ctx context.Context, after acme.Cursor, limit int) (list []listedBinding, err error) {
-	found, err := pg.Records.ACMEBindings(ctx, after, limit)
+func (h *Handlers) listBindings(ctx context.Context, after acme.Cursor, limit int) (list []listedBinding, err error) {
+	found, err := h.Records.ACMEBindings(ctx, after, limit)
 	if err != nil {
 		return nil, err
 	}
 
 	for _, b := range found {
-		orphaned, err := pg.Office.IsOrphaned(ctx, b)
+		orphaned, err := h.Office.IsOrphaned(ctx, b)
 		if err != nil {
 			return nil, err
 		}
@@ -81,8 +81,8 @@ func newBindingRow(v *kit.View, b listedBinding) bindingRow {
 }
 
 // bindings is GET /console/acme/bindings.
-func (pg *Handlers) bindings(w http.ResponseWriter, r *kit.Request) error {
-	return showList(w, r, "bindings", pg.listBindings, newBindingRow, func(b listedBinding) acme.Cursor {
+func (h *Handlers) bindings(w http.ResponseWriter, r *kit.Request) error {
+	return showList(w, r, "bindings", h.listBindings, newBindingRow, func(b listedBinding) acme.Cursor {
 		return acme.Cursor{Created: b.Created, ID: b.ID}
 	})
 }
@@ -98,16 +98,16 @@ type newBindingData struct {
 }
 
 // newBindingPage is GET /console/acme/bindings/new.
-func (pg *Handlers) newBindingPage(w http.ResponseWriter, r *kit.Request) error {
-	choices, err := pg.provisioners(r, cmp.Or(r.URL.Query().Get("provisioner"), acme.DefaultProvisioner))
+func (h *Handlers) newBindingPage(w http.ResponseWriter, r *kit.Request) error {
+	choices, err := h.provisioners(r, cmp.Or(r.URL.Query().Get("provisioner"), acme.DefaultProvisioner))
 	if err != nil {
 		return err
 	}
 	return Bundle.Show(w, http.StatusOK, "newbinding", r.View("acme", "newbinding.title", newBindingData{Provisioners: choices, Days: "7"}))
 }
 
-func (pg *Handlers) provisioners(r *kit.Request, chosen string) ([]kit.Choice, error) {
-	set, err := pg.Policies.InForce(r.Context())
+func (h *Handlers) provisioners(r *kit.Request, chosen string) ([]kit.Choice, error) {
+	set, err := h.Policies.InForce(r.Context())
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +123,7 @@ func (pg *Handlers) provisioners(r *kit.Request, chosen string) ([]kit.Choice, e
 }
 
 // newBinding is POST of the same path. The key is shown only in this response.
-func (pg *Handlers) newBinding(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) newBinding(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
@@ -138,7 +138,7 @@ func (pg *Handlers) newBinding(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	var err error
-	if d.Provisioners, err = pg.provisioners(r, d.Provisioner); err != nil {
+	if d.Provisioners, err = h.provisioners(r, d.Provisioner); err != nil {
 		return err
 	}
 
@@ -146,7 +146,7 @@ func (pg *Handlers) newBinding(w http.ResponseWriter, r *kit.Request) error {
 	if days, err := strconv.Atoi(d.Days); err != nil || days < 1 || days > most {
 		status, d.Problem = http.StatusUnprocessableEntity, kit.Untrusted(v.Lang.Text("newmachine.days.wrong", most))
 	} else {
-		b, err := pg.Office.NewBinding(ctx, acme.Binding{
+		b, err := h.Office.NewBinding(ctx, acme.Binding{
 			Provisioner: d.Provisioner,
 			Label:       d.Label,
 			Group:       d.Group,
@@ -164,7 +164,7 @@ func (pg *Handlers) newBinding(w http.ResponseWriter, r *kit.Request) error {
 			return err
 		default:
 			d.KID, d.Key = b.ID, base64.RawURLEncoding.EncodeToString(b.Key)
-			domains, err := pg.Office.Permitted(ctx, b)
+			domains, err := h.Office.Permitted(ctx, b)
 			if err != nil { // the key is shown only now, so its lines do with an example
 				r.Site.Log.Warn("the names of a provisioner could not be read", "id", r.ID, "err", err)
 			}
@@ -177,15 +177,15 @@ func (pg *Handlers) newBinding(w http.ResponseWriter, r *kit.Request) error {
 	return Bundle.Show(w, status, "newbinding", v)
 }
 
-func (pg *Handlers) revokeBindingForm() kit.Form {
+func (h *Handlers) revokeBindingForm() kit.Form {
 	return kit.Form{
 		Path: "/console/acme/bindings/{id}/revoke", Permission: rbac.IssueCertificates, Unscoped: true, StepUp: true, EvenIfOff: true,
 		Page: "acme", Parent: urls.ACME.Bindings(),
 		Title: "revoke-binding.title", Explanation: "revoke-binding.means", ButtonID: "do-end", Danger: true,
-		Prepare: kit.ShowID(acme.IsID), Submit: pg.revokeBinding,
+		Prepare: kit.ShowID(acme.IsID), Submit: h.revokeBinding,
 	}
 }
 
-func (pg *Handlers) revokeBinding(w http.ResponseWriter, r *kit.Request) error {
-	return pg.endAccess(w, r, pg.Office.RevokeBinding, urls.ACME.Bindings())
+func (h *Handlers) revokeBinding(w http.ResponseWriter, r *kit.Request) error {
+	return h.endAccess(w, r, h.Office.RevokeBinding, urls.ACME.Bindings())
 }

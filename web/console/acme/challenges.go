@@ -55,8 +55,8 @@ type testData struct {
 }
 
 // testChallenge is POST /console/acme/challenges/{id}/test.
-func (pg *Handlers) testChallenge(w http.ResponseWriter, r *kit.Request) error {
-	report, err := pg.Office.Try(r.Context(), r.PathValue("id"))
+func (h *Handlers) testChallenge(w http.ResponseWriter, r *kit.Request) error {
+	report, err := h.Office.Try(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // endAccess deactivates or revokes what the path names.
-func (pg *Handlers) endAccess(
+func (h *Handlers) endAccess(
 	w http.ResponseWriter, r *kit.Request, act func(ctx context.Context, id, by, reason string) error, to urls.Path,
 ) error {
 	ctx, cancel := r.Detach()
@@ -34,23 +34,23 @@ func ending(act func(ctx context.Context, id, by, reason string) error) func(con
 }
 
 // deactivateMany is GET and POST /console/acme/accounts/deactivate.
-func (pg *Handlers) deactivateMany(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) deactivateMany(w http.ResponseWriter, r *kit.Request) error {
 	return kit.BulkAct{
-		Page: "acme", Act: "deactivate-many", To: urls.ACME.DeactivateMany(), Back: urls.ACME.Accounts(), Do: ending(pg.Office.Deactivate),
+		Page: "acme", Act: "deactivate-many", To: urls.ACME.DeactivateMany(), Back: urls.ACME.Accounts(), Do: ending(h.Office.Deactivate),
 		Label: func(ctx context.Context, id string) (string, error) {
-			a, err := pg.Records.ACMEAccount(ctx, id)
+			a, err := h.Records.ACMEAccount(ctx, id)
 			return contacts(a), err
 		},
 	}.Serve(w, r)
 }
 
 // revokeBindings is GET and POST /console/acme/bindings/revoke.
-func (pg *Handlers) revokeBindings(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) revokeBindings(w http.ResponseWriter, r *kit.Request) error {
 	return kit.BulkAct{
 		Page: "acme", Act: "revoke-bindings", To: urls.ACME.RevokeBindings(), Back: urls.ACME.Bindings(),
-		Do: ending(pg.Office.RevokeBinding),
+		Do: ending(h.Office.RevokeBinding),
 		Label: func(ctx context.Context, id string) (string, error) {
-			b, err := pg.Records.ACMEBinding(ctx, id)
+			b, err := h.Records.ACMEBinding(ctx, id)
 			return b.Label, err
 		},
 	}.Serve(w, r)

@@ -12,7 +12,7 @@ import (
 )
 
 // findByID finds an order, an account or a rejected request for Ctrl-K.
-func (pg *Handlers) findByID(ctx context.Context, v *kit.View, q string) ([]kit.Hit, error) {
+func (h *Handlers) findByID(ctx context.Context, v *kit.View, q string) ([]kit.Hit, error) {
 	if !acme.IsID(q) || !v.MayOn(rbac.ReadCertificates, rbac.Resource{}) {
 		return nil, nil
 	}
@@ -22,9 +22,9 @@ func (pg *Handlers) findByID(ctx context.Context, v *kit.View, q string) ([]kit.
 		to   urls.Path
 		find func() error
 	}{
-		{"order.title", urls.ACME.Order(q), func() error { _, err := pg.Office.Inspect(ctx, q); return err }},
-		{"account.title", urls.ACME.Account(q), func() error { _, err := pg.Records.ACMEAccount(ctx, q); return err }},
-		{"problem.title", urls.ACME.Problem(q), func() error { _, err := pg.Records.ACMEIncident(ctx, q); return err }},
+		{"order.title", urls.ACME.Order(q), func() error { _, err := h.Office.Inspect(ctx, q); return err }},
+		{"account.title", urls.ACME.Account(q), func() error { _, err := h.Records.ACMEAccount(ctx, q); return err }},
+		{"problem.title", urls.ACME.Problem(q), func() error { _, err := h.Records.ACMEIncident(ctx, q); return err }},
 	} {
 		if err := x.find(); err == nil {
 			return []kit.Hit{v.Hit(x.kind, q, x.to)}, nil

@@ -79,7 +79,7 @@ type ordersData struct {
 }
 
 // orders is GET /console/acme/orders: keyset pages, newest first.
-func (pg *Handlers) orders(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) orders(w http.ResponseWriter, r *kit.Request) error {
 	q := r.URL.Query()
 	v := r.View("acme", "orders.title", nil)
 	d := ordersData{
@@ -101,7 +101,7 @@ func (pg *Handlers) orders(w http.ResponseWriter, r *kit.Request) error {
 		return kit.ErrBadCursor
 	}
 
-	found, err := pg.Records.ACMESearchOrders(r.Context(),
+	found, err := h.Records.ACMESearchOrders(r.Context(),
 		acme.OrderFilter{Account: d.Account, NamePart: d.Name, Status: orderTabs[at].status, Now: v.Now}, after, kit.PerPage)
 	if err != nil {
 		return err
@@ -120,7 +120,7 @@ func (pg *Handlers) orders(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	if orderTabs[at].status == acme.Invalid && q.Get("before") == "" {
-		refused, err := pg.Records.ACMERefusals(r.Context(), d.Account, d.Name, kit.PerPage)
+		refused, err := h.Records.ACMERefusals(r.Context(), d.Account, d.Name, kit.PerPage)
 		if err != nil {
 			return err
 		}
@@ -150,8 +150,8 @@ type orderData struct {
 }
 
 // order is GET /console/acme/orders/{id}: its history, and how to fix a failure.
-func (pg *Handlers) order(w http.ResponseWriter, r *kit.Request) error {
-	t, err := pg.Office.Inspect(r.Context(), r.PathValue("id"))
+func (h *Handlers) order(w http.ResponseWriter, r *kit.Request) error {
+	t, err := h.Office.Inspect(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
 	}

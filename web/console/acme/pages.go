@@ -53,38 +53,38 @@ type Handlers struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Handlers) Table() kit.Table {
+func (h *Handlers) Table() kit.Table {
 	return kit.Table{
 		Feature:             feature.ACME,
 		Bundle:              Bundle,
 		DescribeProvisioner: describeProvisioner,
 		Routes: []kit.Route{
-			{Path: "/console/acme/orders", Permission: rbac.ReadCertificates, Unscoped: true, Get: pg.orders},
-			{Path: "/console/acme/orders/{id}", Permission: rbac.ReadCertificates, Unscoped: true, Get: pg.order},
+			{Path: "/console/acme/orders", Permission: rbac.ReadCertificates, Unscoped: true, Get: h.orders},
+			{Path: "/console/acme/orders/{id}", Permission: rbac.ReadCertificates, Unscoped: true, Get: h.order},
 			{
 				Path: "/console/acme/challenges/{id}/test", Permission: rbac.IssueCertificates, Unscoped: true,
-				Post: pg.testChallenge, Fields: []string{"order"},
+				Post: h.testChallenge, Fields: []string{"order"},
 			},
-			{Path: "/console/acme/problems/{id}", Permission: rbac.ReadCertificates, Unscoped: true, Get: pg.problem},
-			{Path: "/console/acme/accounts", Permission: rbac.ReadCertificates, Unscoped: true, Get: pg.accounts, EvenIfOff: true},
-			{Path: "/console/acme/accounts/{id}", Permission: rbac.ReadCertificates, Unscoped: true, Get: pg.account, EvenIfOff: true},
-			pg.deactivateForm().Route(),
-			{Path: "/console/acme/bindings", Permission: rbac.ReadCertificates, Unscoped: true, Get: pg.bindings, EvenIfOff: true},
+			{Path: "/console/acme/problems/{id}", Permission: rbac.ReadCertificates, Unscoped: true, Get: h.problem},
+			{Path: "/console/acme/accounts", Permission: rbac.ReadCertificates, Unscoped: true, Get: h.accounts, EvenIfOff: true},
+			{Path: "/console/acme/accounts/{id}", Permission: rbac.ReadCertificates, Unscoped: true, Get: h.account, EvenIfOff: true},
+			h.deactivateForm().Route(),
+			{Path: "/console/acme/bindings", Permission: rbac.ReadCertificates, Unscoped: true, Get: h.bindings, EvenIfOff: true},
 			{
 				Path: "/console/acme/bindings/new", Permission: rbac.IssueCertificates, Unscoped: true, StepUp: true,
-				Get: pg.newBindingPage, Post: pg.newBinding,
+				Get: h.newBindingPage, Post: h.newBinding,
 				Fields: []string{"label", "provisioner", "group", "reusable", "days"},
 			},
-			pg.revokeBindingForm().Route(),
+			h.revokeBindingForm().Route(),
 			{
 				Path: "/console/acme/accounts/deactivate", Permission: rbac.RevokeCertificates, Unscoped: true, StepUp: true,
 				Keeps: urls.KeepTicked, EvenIfOff: true,
-				Get: pg.deactivateMany, Post: pg.deactivateMany,
+				Get: h.deactivateMany, Post: h.deactivateMany,
 			},
 			{
 				Path: "/console/acme/bindings/revoke", Permission: rbac.IssueCertificates, Unscoped: true, StepUp: true,
 				Keeps: urls.KeepTicked, EvenIfOff: true,
-				Get: pg.revokeBindings, Post: pg.revokeBindings,
+				Get: h.revokeBindings, Post: h.revokeBindings,
 			},
 		},
 		Menu: []kit.MenuItem{{
@@ -99,7 +99,7 @@ func (pg *Handlers) Table() kit.Table {
 			},
 			{Text: "bindings.title", AnyOf: []rbac.Permission{rbac.ReadCertificates}, Unscoped: true, To: urls.ACME.Bindings()},
 		},
-		FindByID: pg.findByID,
+		FindByID: h.findByID,
 		English:  remedyTexts(),
 		PolicyHomes: map[string]kit.PolicyHome{
 			acme.PolicyKind: {Page: "acme", Text: "provisioners.title", Permission: rbac.ReadPolicies, To: urls.Policies.Provisioners()},

@@ -106,8 +106,8 @@ func refusedRows(v *kit.View, list []acme.Incident) (out []refusedRow) {
 
 // problem is GET /console/acme/problems/{id}, the instance URL of a problem document, which most clients print. Many problems
 // are not recorded.
-func (pg *Handlers) problem(w http.ResponseWriter, r *kit.Request) error {
-	i, err := pg.Records.ACMEIncident(r.Context(), r.PathValue("id"))
+func (h *Handlers) problem(w http.ResponseWriter, r *kit.Request) error {
+	i, err := h.Records.ACMEIncident(r.Context(), r.PathValue("id"))
 	v, status := r.View("acme", "problem.title", nil), http.StatusOK
 	switch {
 	case errors.Is(err, audit.ErrNotFound):

@@ -25,12 +25,12 @@ type Handlers struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Handlers) Table() kit.Table {
+func (h *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
-			{Path: "/console/algorithms", Permission: rbac.ReadCertificates, Get: pg.show},
-			{Path: "/console/algorithms/cbom.json", Permission: rbac.ReadCertificates, Get: pg.cbom},
+			{Path: "/console/algorithms", Permission: rbac.ReadCertificates, Get: h.show},
+			{Path: "/console/algorithms/cbom.json", Permission: rbac.ReadCertificates, Get: h.cbom},
 		},
 		Unlisted: []kit.MenuItem{{Text: "nav.algorithms", AnyOf: []rbac.Permission{rbac.ReadCertificates}, To: urls.Algorithms.Page()}},
 	}
@@ -46,8 +46,8 @@ type pageData struct {
 func (pageData) Number(n int) string { return kit.Thousands(uint64(n)) }
 
 // show is GET /console/algorithms.
-func (pg *Handlers) show(w http.ResponseWriter, r *kit.Request) error {
-	report, err := pg.Algorithms.Report(r.Context(), r.Session.Principal)
+func (h *Handlers) show(w http.ResponseWriter, r *kit.Request) error {
+	report, err := h.Algorithms.Report(r.Context(), r.Session.Principal)
 	if err != nil && !errors.Is(err, algorithms.ErrCounting) {
 		return err
 	}
@@ -70,8 +70,8 @@ func (pg *Handlers) show(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // cbom is GET /console/algorithms/cbom.json.
-func (pg *Handlers) cbom(w http.ResponseWriter, r *kit.Request) error {
-	report, err := pg.Algorithms.Report(r.Context(), r.Session.Principal)
+func (h *Handlers) cbom(w http.ResponseWriter, r *kit.Request) error {
+	report, err := h.Algorithms.Report(r.Context(), r.Session.Principal)
 	if errors.Is(err, algorithms.ErrCounting) {
 		return kit.Redirect(w, urls.Algorithms.Page())
 	}

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/approvalterms"
 	"chancery/admin/quorum"
-	"chancery/admin/terms"
 	"chancery/feature/request"
 	"chancery/internal/phrase"
 	"chancery/web/console/kit"
@@ -125,14 +125,14 @@ func asSentence(warning kit.Verbatim) kit.Verbatim {
 
 // describeTerms adds what the request tells the signer. A request whose terms cannot be shown gets no page, and so no vote.
 func (d *proposalData) describeTerms(v *kit.View, action string, parameters []byte) error {
-	t, err := terms.Of(action, parameters)
+	t, err := approvalterms.Of(action, parameters)
 	if err != nil {
 		return kit.InvalidRequest(err)
 	}
 
 	lines := t.Words()
-	d.addTerms(v.Lang.Text("proposal.warrant"), terms.OfSignedApproval, lines)
-	d.addTerms(v.Lang.Text("proposal.terms"), terms.OfSigningLimit, lines)
+	d.addTerms(v.Lang.Text("proposal.warrant"), approvalterms.OfSignedApproval, lines)
+	d.addTerms(v.Lang.Text("proposal.terms"), approvalterms.OfSigningLimit, lines)
 
 	if action == admin.SetSigningLimits { // it has nothing else, so they come before the buttons
 		d.Words = append(d.Words, d.Terms...)
@@ -142,7 +142,7 @@ func (d *proposalData) describeTerms(v *kit.View, action string, parameters []by
 }
 
 // addTerms adds the lines of one kind under a title, if there are any.
-func (d *proposalData) addTerms(title, kind string, lines []terms.Line) {
+func (d *proposalData) addTerms(title, kind string, lines []approvalterms.Line) {
 	words := kit.Explanation{Title: title}
 	for _, line := range lines {
 		if line.Kind == kind {

@@ -49,7 +49,7 @@ func (dr *Drafts) ShowEncoded(w http.ResponseWriter, r *kit.Request, page, actio
 		return err
 	}
 
-	h, err := dr.Approvals.UserLists(ctx)
+	userLists, err := dr.Approvals.UserLists(ctx)
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (dr *Drafts) ShowEncoded(w http.ResponseWriter, r *kit.Request, page, actio
 	}
 
 	v := r.View(page, "ask.title", nil)
-	d := describeProposal(v, h, p, raw, parameters)
+	d := describeProposal(v, userLists, p, raw, parameters)
 	if err := d.describe(ctx, v, action, parameters); err != nil {
 		return err
 	}
@@ -83,8 +83,8 @@ func (dr *Drafts) ShowEncoded(w http.ResponseWriter, r *kit.Request, page, actio
 }
 
 // submit is POST /console/approvals/ask: a draft, signed by the requester.
-func (pg *Handlers) submit(w http.ResponseWriter, r *kit.Request) error {
-	a, err := pg.Drafts.Submit(r)
+func (h *Handlers) submit(w http.ResponseWriter, r *kit.Request) error {
+	a, err := h.Drafts.Submit(r)
 	if err != nil {
 		return err
 	}

@@ -56,11 +56,11 @@ func recentQuarters(v *kit.View, chosen period) (out []quarter) {
 // decisionEntry is the audit log entry that approved or closed a request; 0 while it is pending.
 func decisionEntry(a *admin.Approval) uint64 { return cmp.Or(a.GrantLeaf, a.EndLeaf) }
 
-func (pg *Handlers) decisionTime(ctx context.Context, a *admin.Approval) (time.Time, error) {
+func (h *Handlers) decisionTime(ctx context.Context, a *admin.Approval) (time.Time, error) {
 	if decisionEntry(a) == 0 {
 		return time.Time{}, nil
 	}
-	return pg.Ledger.Time(ctx, decisionEntry(a))
+	return h.Ledger.Time(ctx, decisionEntry(a))
 }
 
 // voters lists the officers who voted one way.
@@ -75,20 +75,20 @@ func voters(a *admin.Approval, d quorum.Decision) kit.Untrusted {
 }
 
 // eachRequest visits the requests below an audit log entry that were open at any time in a period, newest first, until visit returns false.
-func (pg *Handlers) eachRequest(ctx context.Context, p period, below uint64, visit func(a *admin.Approval, decided time.Time) bool) error {
+func (h *Handlers) eachRequest(ctx context.Context, p period, below uint64, visit func(a *admin.Approval, decided time.Time) bool) error {
 	const batch = 100
 	for {
-		ids, err := pg.RequestIndex.ProposalsExpiring(ctx, p.since, p.until.Add(quorum.MaxLifetime), below, batch)
+		ids, err := h.RequestIndex.ProposalsExpiring(ctx, p.since, p.until.Add(quorum.MaxLifetime), below, batch)
 		if err != nil {
 			return err
 		}
 
 		for _, id := range ids {
-			a, err := pg.Approvals.Show(ctx, id)
+			a, err := h.Approvals.Show(ctx, id)
 			if err != nil {
 				return err
 			}
-			decided, err := pg.decisionTime(ctx, a)
+			decided, err := h.decisionTime(ctx, a)
 			if err != nil {
 				return err
 			}
@@ -106,7 +106,7 @@ func (pg *Handlers) eachRequest(ctx context.Context, p period, below uint64, vis
 }
 
 // fillHistory reads one page of the history tab.
-func (pg *Handlers) fillHistory(r *kit.Request, v *kit.View, d *approvalsData) (err error) {
+func (h *Handlers) fillHistory(r *kit.Request, v *kit.View, d *approvalsData) (err error) {
 	if d.Period, err = readPeriod(r, v); err != nil {
 		return err
 	}
@@ -117,7 +117,7 @@ func (pg *Handlers) fillHistory(r *kit.Request, v *kit.View, d *approvalsData) (
 	}
 
 	d.Quarters = recentQuarters(v, d.Period)
-	return pg.eachRequest(r.Context(), d.Period, last, func(a *admin.Approval, decided time.Time) bool {
+	return h.eachRequest(r.Context(), d.Period, last, func(a *admin.Approval, decided time.Time) bool {
 		if !r.Session.Principal.MayReview(a) {
 			return true
 		}
@@ -133,7 +133,7 @@ func (pg *Handlers) fillHistory(r *kit.Request, v *kit.View, d *approvalsData) (
 }
 
 // export is GET /console/approvals/export: one row for each vote, and one for each request without any.
-func (pg *Handlers) export(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) export(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("approvals", "approvals.report", nil)
 	p, err := readPeriod(r, v)
 	if err != nil {
@@ -149,8 +149,8 @@ func (pg *Handlers) export(w http.ResponseWriter, r *kit.Request) error {
 		},
 		Rows: func(ctx context.Context, add func(...string) bool) error {
 			var failed error
-			err := pg.eachRequest(ctx, p, 0, func(a *admin.Approval, _ time.Time) (more bool) {
-				more, failed = pg.exportVotes(ctx, v, a, add)
+			err := h.eachRequest(ctx, p, 0, func(a *admin.Approval, _ time.Time) (more bool) {
+				more, failed = h.exportVotes(ctx, v, a, add)
 				return more
 			})
 			return errors.Join(err, failed)
@@ -158,7 +158,7 @@ func (pg *Handlers) export(w http.ResponseWriter, r *kit.Request) error {
 	})
 }
 
-func (pg *Handlers) exportVotes(ctx context.Context, v *kit.View, a *admin.Approval, add func(...string) bool) (more bool, err error) {
+func (h *Handlers) exportVotes(ctx context.Context, v *kit.View, a *admin.Approval, add func(...string) bool) (more bool, err error) {
 	var why admin.Why
 	if err := json.Unmarshal(a.Parameters, &why); err != nil {
 		return false, fmt.Errorf("reading the parameters of request %s: %w", a.ID, err)
@@ -173,7 +173,7 @@ func (pg *Handlers) exportVotes(ctx context.Context, v *kit.View, a *admin.Appro
 	}
 
 	for _, vote := range a.Votes {
-		at, err := pg.Ledger.Time(ctx, vote.Leaf)
+		at, err := h.Ledger.Time(ctx, vote.Leaf)
 		if err != nil || !row(vote.Officer, v.Label("vote.", vote.Decision.String()), at, vote.Leaf) {
 			return false, err
 		}

@@ -54,7 +54,7 @@ type Row struct {
 }
 
 // inbox is GET /console/approvals.
-func (pg *Handlers) inbox(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) inbox(w http.ResponseWriter, r *kit.Request) error {
 	d := approvalsData{Tab: r.URL.Query().Get("tab")}
 	if !slices.Contains(tabs, d.Tab) {
 		d.Tab = tabWaiting
@@ -64,13 +64,13 @@ func (pg *Handlers) inbox(w http.ResponseWriter, r *kit.Request) error {
 		}
 	}
 
-	all, err := pg.Approvals.List(r.Context(), admin.Pending)
+	all, err := h.Approvals.List(r.Context(), admin.Pending)
 	if err != nil {
 		return err
 	}
 
 	if d.Tab == tabMine { // pending requests stay in the list, however many closed ones are newer
-		newest, err := pg.Approvals.List(r.Context(), "")
+		newest, err := h.Approvals.List(r.Context(), "")
 		if err != nil {
 			return err
 		}
@@ -97,7 +97,7 @@ func (pg *Handlers) inbox(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	if d.Tab == tabHistory {
-		if err := pg.fillHistory(r, v, &d); err != nil {
+		if err := h.fillHistory(r, v, &d); err != nil {
 			return err
 		}
 	}
@@ -131,11 +131,11 @@ func AwaitsVote(s *kit.Session, a *admin.Approval, now time.Time) bool {
 }
 
 // countWaiting counts the requests that await the user's vote.
-func (pg *Handlers) countWaiting(ctx context.Context, v *kit.View) (n int, err error) {
+func (h *Handlers) countWaiting(ctx context.Context, v *kit.View) (n int, err error) {
 	if !v.Session.Principal.MaySome(rbac.Vote) {
 		return 0, nil
 	}
-	all, err := pg.Approvals.List(ctx, admin.Pending)
+	all, err := h.Approvals.List(ctx, admin.Pending)
 	for _, a := range all {
 		if AwaitsVote(v.Session, a, v.Now) {
 			n++
@@ -208,14 +208,14 @@ func NewRow(v *kit.View, a *admin.Approval) Row {
 }
 
 // findByID finds a request for Ctrl-K.
-func (pg *Handlers) findByID(ctx context.Context, v *kit.View, q string) ([]kit.Hit, error) {
+func (h *Handlers) findByID(ctx context.Context, v *kit.View, q string) ([]kit.Hit, error) {
 	id := strings.ToLower(q)
 	if !urls.IsID(id) || !v.MayOn(rbac.ReadApprovals, rbac.Resource{}) {
 		return nil, nil
 	}
 
 	var none *refusal.Error
-	if _, err := pg.Approvals.Show(ctx, id); errors.As(err, &none) {
+	if _, err := h.Approvals.Show(ctx, id); errors.As(err, &none) {
 		return nil, nil
 	} else if err != nil {
 		return nil, err

@@ -30,8 +30,8 @@ type Handlers struct {
 }
 
 // find returns the request in the path, if the user may see it.
-func (pg *Handlers) find(ctx context.Context, r *kit.Request) (*admin.Approval, error) {
-	a, err := pg.Approvals.Show(ctx, r.PathValue("id"))
+func (h *Handlers) find(ctx context.Context, r *kit.Request) (*admin.Approval, error) {
+	a, err := h.Approvals.Show(ctx, r.PathValue("id"))
 	if err != nil {
 		return nil, err
 	}
@@ -42,41 +42,41 @@ func (pg *Handlers) find(ctx context.Context, r *kit.Request) (*admin.Approval, 
 }
 
 // lacksCheck reports whether a person must still check the files of a request before approving it.
-func (pg *Handlers) lacksCheck(ctx context.Context, a *admin.Approval, person string) (bool, error) {
+func (h *Handlers) lacksCheck(ctx context.Context, a *admin.Approval, person string) (bool, error) {
 	if !a.NeedsCheck {
 		return false, nil
 	}
-	checked, err := pg.ReleaseReviews.HasReviewedAll(ctx, a, person)
+	checked, err := h.ReleaseReviews.HasReviewedAll(ctx, a, person)
 	return !checked, err
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Handlers) Table() kit.Table {
+func (h *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
-			{Path: "/console/approvals", Permission: rbac.ReviewApprovals, Get: pg.inbox},
-			{Path: "/console/approvals/export", Permission: rbac.ReadApprovals, NoReturn: true, Get: pg.export},
-			{Path: "/console/approvals/ask", Permission: rbac.Propose, Post: pg.submit, MaxForm: kit.PolicyForm, Fields: SubmitFields},
-			{Path: "/console/approvals/{id}", Permission: rbac.ReviewApprovals, Get: pg.proposal},
-			{Path: "/console/approvals/{id}/live", Permission: rbac.ReviewApprovals, Polled: true, Get: pg.proposalLive},
-			{Path: "/console/approvals/{id}/proposal.bin", Permission: rbac.ReviewApprovals, Get: pg.proposalBytes},
-			{Path: "/console/approvals/{id}/parameters.json", Permission: rbac.ReviewApprovals, Get: pg.proposalParameters},
+			{Path: "/console/approvals", Permission: rbac.ReviewApprovals, Get: h.inbox},
+			{Path: "/console/approvals/export", Permission: rbac.ReadApprovals, NoReturn: true, Get: h.export},
+			{Path: "/console/approvals/ask", Permission: rbac.Propose, Post: h.submit, MaxForm: kit.PolicyForm, Fields: SubmitFields},
+			{Path: "/console/approvals/{id}", Permission: rbac.ReviewApprovals, Get: h.proposal},
+			{Path: "/console/approvals/{id}/live", Permission: rbac.ReviewApprovals, Polled: true, Get: h.proposalLive},
+			{Path: "/console/approvals/{id}/proposal.bin", Permission: rbac.ReviewApprovals, Get: h.proposalBytes},
+			{Path: "/console/approvals/{id}/parameters.json", Permission: rbac.ReviewApprovals, Get: h.proposalParameters},
 			{
 				Path: "/console/approvals/{id}/vote", Permission: rbac.Vote,
-				Post: pg.vote, Fields: []string{"decision", "digest", "fingerprint", "assertion", "reason"},
+				Post: h.vote, Fields: []string{"decision", "digest", "fingerprint", "assertion", "reason"},
 			},
 			kit.Form{
 				Path: "/console/approvals/{id}/cancel", Permission: rbac.CancelApprovals, StepUp: true, Page: "approvals",
 				Title: "cancelProposal.title", Explanation: "cancelProposal.means", Danger: true, ButtonID: "do-cancel", Leave: "back",
-				Prepare: pg.prepareCancel, Submit: pg.cancel,
+				Prepare: h.prepareCancel, Submit: h.cancel,
 			}.Route(),
 		},
 		Menu: []kit.MenuItem{{
 			Page: "approvals", Text: "nav.approvals", Icon: "approval", Shortcut: "a",
-			AnyOf: []rbac.Permission{rbac.ReviewApprovals}, To: urls.Approvals.Inbox(), Count: pg.countWaiting,
+			AnyOf: []rbac.Permission{rbac.ReviewApprovals}, To: urls.Approvals.Inbox(), Count: h.countWaiting,
 		}},
-		FindByID: pg.findByID,
+		FindByID: h.findByID,
 	}
 }
 

@@ -93,7 +93,7 @@ type proposalData struct {
 }
 
 // describeProposal fills in what follows from the bytes of a request and its parameters.
-func describeProposal(v *kit.View, h admin.History, p quorum.Proposal, raw, parameters []byte) proposalData {
+func describeProposal(v *kit.View, userLists admin.History, p quorum.Proposal, raw, parameters []byte) proposalData {
 	d := proposalData{
 		Why:         kit.Verbatim(readTopic(parameters).Reason),
 		Action:      kit.Verbatim(p.Action),
@@ -112,7 +112,7 @@ func describeProposal(v *kit.View, h admin.History, p quorum.Proposal, raw, para
 	}
 
 	if p.Action == quorum.ChangeUserList {
-		d.Changes = userListChanges(v, h, parameters)
+		d.Changes = userListChanges(v, userLists, parameters)
 	}
 
 	s := v.Session
@@ -130,14 +130,14 @@ func describeProposal(v *kit.View, h admin.History, p quorum.Proposal, raw, para
 var differenceWords = []string{"roles of officer ", "CLI key of officer ", "passkey of officer ", "officer ", "group "}
 
 // userListChanges lists the differences between a proposed user list and its predecessor.
-func userListChanges(v *kit.View, h admin.History, parameters []byte) (out []kit.Change) {
+func userListChanges(v *kit.View, userLists admin.History, parameters []byte) (out []kit.Change) {
 	var p admin.UserListParameters
 	if json.Unmarshal(parameters, &p) != nil {
 		return nil
 	}
 
-	before := h.Base
-	for _, r := range append([]quorum.UserListChange{{UserList: h.Base}}, h.Changes...) {
+	before := userLists.Base
+	for _, r := range append([]quorum.UserListChange{{UserList: userLists.Base}}, userLists.Changes...) {
 		if digest := r.UserList.Digest(); hex.EncodeToString(digest[:]) == p.Before {
 			before = r.UserList
 		}
@@ -168,20 +168,20 @@ func presence(v *kit.View, stated string) string {
 }
 
 // proposal is GET /console/approvals/{id}.
-func (pg *Handlers) proposal(w http.ResponseWriter, r *kit.Request) error {
-	return pg.showProposal(w, r, http.StatusOK, "")
+func (h *Handlers) proposal(w http.ResponseWriter, r *kit.Request) error {
+	return h.showProposal(w, r, http.StatusOK, "")
 }
 
 // proposalLive is GET /console/approvals/{id}/live: the votes so far. The rest of the page, with what the user is typing, is loaded
 // again only when the request has changed its state.
-func (pg *Handlers) proposalLive(w http.ResponseWriter, r *kit.Request) error {
-	a, err := pg.find(r.Context(), r)
+func (h *Handlers) proposalLive(w http.ResponseWriter, r *kit.Request) error {
+	a, err := h.find(r.Context(), r)
 	if err != nil {
 		return err
 	}
 
 	v := r.View("approvals", "proposal.title", nil)
-	d, err := pg.describeProgress(r.Context(), v, a)
+	d, err := h.describeProgress(r.Context(), v, a)
 	if err != nil {
 		return err
 	}
@@ -205,33 +205,33 @@ func shownState(v *kit.View, a *admin.Approval, mismatches []admin.Mismatch) str
 	return fmt.Sprint(state, "-", len(mismatches))
 }
 
-func (pg *Handlers) showProposal(w http.ResponseWriter, r *kit.Request, status int, problem string) error {
-	a, err := pg.find(r.Context(), r)
+func (h *Handlers) showProposal(w http.ResponseWriter, r *kit.Request, status int, problem string) error {
+	a, err := h.find(r.Context(), r)
 	if err != nil {
 		return err
 	}
-	return pg.ShowRequest(w, r, status, a, problem, r.Site.Subject(a.Asked.Action))
+	return h.ShowRequest(w, r, status, a, problem, r.Site.Subject(a.Asked.Action))
 }
 
 // ShowRequest renders the page of a request that the user may see. problem is the key of a text, or "". subject may be nil.
-func (pg *Handlers) ShowRequest(
+func (h *Handlers) ShowRequest(
 	w http.ResponseWriter, r *kit.Request, status int, a *admin.Approval, problem string, subject kit.Subject,
 ) error {
 	ctx := r.Context()
 	v := r.View("approvals", "proposal.title", nil)
 	v.DecidedAt = decisionEntry(a)
-	d, err := pg.describeProgress(ctx, v, a)
+	d, err := h.describeProgress(ctx, v, a)
 	if err != nil {
 		return err
 	}
 
-	decided, err := pg.decisionTime(ctx, a)
+	decided, err := h.decisionTime(ctx, a)
 	if err != nil {
 		return err
 	}
 
 	if d.MayVote {
-		if d.CheckFirst, err = pg.lacksCheck(ctx, a, r.Session.Officer.Name); err != nil {
+		if d.CheckFirst, err = h.lacksCheck(ctx, a, r.Session.Officer.Name); err != nil {
 			return err
 		}
 	}
@@ -275,19 +275,19 @@ func (pg *Handlers) ShowRequest(
 }
 
 // describeProgress describes a request with its votes, and what the user can do about it.
-func (pg *Handlers) describeProgress(ctx context.Context, v *kit.View, a *admin.Approval) (proposalData, error) {
-	h, err := pg.Approvals.UserLists(ctx)
+func (h *Handlers) describeProgress(ctx context.Context, v *kit.View, a *admin.Approval) (proposalData, error) {
+	userLists, err := h.Approvals.UserLists(ctx)
 	if err != nil {
 		return proposalData{}, err
 	}
 
-	mismatches, err := pg.ReleaseReviews.Mismatches(ctx, a)
+	mismatches, err := h.ReleaseReviews.Mismatches(ctx, a)
 	if err != nil {
 		return proposalData{}, err
 	}
 
-	s, now := v.Session, h.Current()
-	d := describeProposal(v, h, a.Asked, a.Proposal, a.Parameters)
+	s, now := v.Session, userLists.Current()
+	d := describeProposal(v, userLists, a.Asked, a.Proposal, a.Parameters)
 	d.ID = a.ID
 	d.Mismatches = DescribeMismatches(v, mismatches)
 	d.State = proposalState(v, a)
@@ -303,7 +303,7 @@ func (pg *Handlers) describeProgress(ctx context.Context, v *kit.View, a *admin.
 	deciding, stillCounts := a.Voters(now)
 	d.Outdated = d.Pending && !stillCounts
 
-	userList, known := h.WithDigest(a.Asked.UserList)
+	userList, known := userLists.WithDigest(a.Asked.UserList)
 	if known {
 		d.Needs = requirementRows(v, userList.Deciding(a.Panel), a.Votes)
 	}
@@ -320,7 +320,7 @@ func (pg *Handlers) describeProgress(ctx context.Context, v *kit.View, a *admin.
 		}
 	}
 
-	d.Votes, err = pg.voteRows(ctx, v, userList, a)
+	d.Votes, err = h.voteRows(ctx, v, userList, a)
 	return d, err
 }
 
@@ -330,7 +330,7 @@ func byCLI(r quorum.UserList, v quorum.VoteRecord) bool {
 	return ok && o.SPKI != nil && bytes.Equal(o.SPKI, v.SPKI)
 }
 
-func (pg *Handlers) voteRows(ctx context.Context, v *kit.View, userList quorum.UserList, a *admin.Approval) (out []voteRow, err error) {
+func (h *Handlers) voteRows(ctx context.Context, v *kit.View, userList quorum.UserList, a *admin.Approval) (out []voteRow, err error) {
 	for _, vote := range a.Votes {
 		row := voteRow{
 			Officer:  kit.Untrusted(vote.Officer),
@@ -354,7 +354,7 @@ func (pg *Handlers) voteRows(ctx context.Context, v *kit.View, userList quorum.U
 			}
 		}
 
-		at, err := pg.Ledger.Time(ctx, vote.Leaf)
+		at, err := h.Ledger.Time(ctx, vote.Leaf)
 		if err != nil {
 			return nil, err
 		}
@@ -405,8 +405,8 @@ func requirementRows(v *kit.View, r quorum.UserList, votes []quorum.VoteRecord) 
 }
 
 // proposalBytes is GET /console/approvals/{id}/proposal.bin.
-func (pg *Handlers) proposalBytes(w http.ResponseWriter, r *kit.Request) error {
-	a, err := pg.find(r.Context(), r)
+func (h *Handlers) proposalBytes(w http.ResponseWriter, r *kit.Request) error {
+	a, err := h.find(r.Context(), r)
 	if err != nil {
 		return err
 	}
@@ -414,8 +414,8 @@ func (pg *Handlers) proposalBytes(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // proposalParameters is GET /console/approvals/{id}/parameters.json.
-func (pg *Handlers) proposalParameters(w http.ResponseWriter, r *kit.Request) error {
-	a, err := pg.find(r.Context(), r)
+func (h *Handlers) proposalParameters(w http.ResponseWriter, r *kit.Request) error {
+	a, err := h.find(r.Context(), r)
 	if err != nil {
 		return err
 	}

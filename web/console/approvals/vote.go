@@ -15,11 +15,11 @@ import (
 
 // vote is POST /console/approvals/{id}/vote. The form carries the digest of the bytes and decision that the page showed,
 // computed by script. The server checks it against its own.
-func (pg *Handlers) vote(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) vote(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
-	a, err := pg.find(ctx, r)
+	a, err := h.find(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -38,10 +38,10 @@ func (pg *Handlers) vote(w http.ResponseWriter, r *kit.Request) error {
 	credential, assertion, err := passkey.ParseVote([]byte(r.Fields.Get("assertion")))
 	if err != nil {
 		r.Site.Log.Warn("a vote could not be read", "id", r.ID, "officer", r.Session.Officer.Name, "err", err)
-		return pg.showProposal(w, r, http.StatusUnprocessableEntity, "signin.wrong")
+		return h.showProposal(w, r, http.StatusUnprocessableEntity, "signin.wrong")
 	}
 
-	unchecked, err := pg.lacksCheck(ctx, a, r.Session.Officer.Name)
+	unchecked, err := h.lacksCheck(ctx, a, r.Session.Officer.Name)
 	if err != nil {
 		return err
 	}
@@ -50,7 +50,7 @@ func (pg *Handlers) vote(w http.ResponseWriter, r *kit.Request) error {
 		Officer: r.Session.Officer.Name, Passkey: credential, Decision: decision, Signature: assertion.Encode(),
 		Reason: strings.TrimSpace(r.Fields.Get("reason")), Checked: a.NeedsCheck && !unchecked,
 	}
-	if _, err := pg.Approvals.Vote(ctx, a.ID, ballot); err != nil {
+	if _, err := h.Approvals.Vote(ctx, a.ID, ballot); err != nil {
 		return err
 	}
 
@@ -65,16 +65,16 @@ func sameDigest(r *kit.Request, d quorum.Decision, proposal []byte) bool {
 }
 
 // ownRequest finds a request that the user asked for.
-func (pg *Handlers) ownRequest(ctx context.Context, r *kit.Request) (*admin.Approval, error) {
-	a, err := pg.Approvals.Show(ctx, r.PathValue("id"))
+func (h *Handlers) ownRequest(ctx context.Context, r *kit.Request) (*admin.Approval, error) {
+	a, err := h.Approvals.Show(ctx, r.PathValue("id"))
 	if err == nil && !isRequester(r.Session, a) {
 		return nil, kit.Failure{Status: http.StatusForbidden, Text: "error.notOwnRequest"}
 	}
 	return a, err
 }
 
-func (pg *Handlers) prepareCancel(r *kit.Request, v *kit.View, page *kit.FormPage) error {
-	a, err := pg.ownRequest(r.Context(), r)
+func (h *Handlers) prepareCancel(r *kit.Request, v *kit.View, page *kit.FormPage) error {
+	a, err := h.ownRequest(r.Context(), r)
 	if err != nil {
 		return err
 	}
@@ -85,15 +85,15 @@ func (pg *Handlers) prepareCancel(r *kit.Request, v *kit.View, page *kit.FormPag
 }
 
 // cancel is POST /console/approvals/{id}/cancel.
-func (pg *Handlers) cancel(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) cancel(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
-	a, err := pg.ownRequest(ctx, r)
+	a, err := h.ownRequest(ctx, r)
 	if err != nil {
 		return err
 	}
-	if _, err := pg.Approvals.Cancel(ctx, a.ID, ""); err != nil {
+	if _, err := h.Approvals.Cancel(ctx, a.ID, ""); err != nil {
 		return err
 	}
 

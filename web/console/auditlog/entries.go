@@ -28,19 +28,19 @@ type ledgerData struct {
 }
 
 // list is GET /console/ledger: events or raw entries, newest first, or one entry that is asked for.
-func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("ledger", "ledger.title", nil)
 	q := r.URL.Query()
-	size := pg.Recorder.Head().Size
+	size := h.Recorder.Head().Size
 	d := ledgerData{Raw: q.Get("show") == urls.RawEntries}
 	d.Tabs = []kit.Tab{
 		{Name: "events", Text: v.Lang.Text("ledger.events"), To: urls.Ledger.List(), Current: !d.Raw},
 		{Name: "entries", Text: v.Lang.Text("ledger.raw"), To: urls.Ledger.RawPage(0), Current: d.Raw},
 	}
 
-	pageBelow, readRows := urls.Ledger.Page, pg.events
+	pageBelow, readRows := urls.Ledger.Page, h.events
 	if d.Raw {
-		pageBelow, readRows = urls.Ledger.RawPage, pg.entryRows
+		pageBelow, readRows = urls.Ledger.RawPage, h.entryRows
 	}
 
 	before := size
@@ -66,7 +66,7 @@ func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	var err error
-	if d.Head, err = pg.Ledger.Summary(r.Context(), v); err != nil {
+	if d.Head, err = h.Ledger.Summary(r.Context(), v); err != nil {
 		return err
 	}
 
@@ -83,11 +83,11 @@ func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // entryRows reads the page of entries below an index, newest first. next is where the following page begins, or 0.
-func (pg *Handlers) entryRows(ctx context.Context, v *kit.View, before uint64) (rows []Row, next uint64, err error) {
+func (h *Handlers) entryRows(ctx context.Context, v *kit.View, before uint64) (rows []Row, next uint64, err error) {
 	from := before - min(before, kit.PerPage)
 	leaves := make([][]byte, 0, kit.PerPage)
 	if from < before {
-		err := pg.Entries.Leaves(ctx, from, before, func(_ uint64, leaf []byte) error {
+		err := h.Entries.Leaves(ctx, from, before, func(_ uint64, leaf []byte) error {
 			leaves = append(leaves, slices.Clone(leaf))
 			return nil
 		})
@@ -96,7 +96,7 @@ func (pg *Handlers) entryRows(ctx context.Context, v *kit.View, before uint64) (
 		}
 	}
 
-	n := pg.Ledger.names(ctx, v)
+	n := h.Ledger.names(ctx, v)
 	for i, leaf := range slices.Backward(leaves) {
 		var intent []byte
 		if l, err := audit.DecodeLeaf(leaf); err == nil && l.Closes != audit.NoIndex && l.Closes >= from && l.Closes < from+uint64(i) {
@@ -126,27 +126,27 @@ type entryData struct {
 	Bundle  string     // name of its proof bundle
 }
 
-func (pg *Handlers) pathIndex(r *kit.Request) (uint64, error) {
+func (h *Handlers) pathIndex(r *kit.Request) (uint64, error) {
 	index, err := strconv.ParseUint(r.PathValue("index"), 10, 63)
-	if err != nil || strconv.FormatUint(index, 10) != r.PathValue("index") || index >= pg.Recorder.Head().Size {
+	if err != nil || strconv.FormatUint(index, 10) != r.PathValue("index") || index >= h.Recorder.Head().Size {
 		return 0, kit.Failure{Status: http.StatusNotFound, Text: "error.noEntry"}
 	}
 	return index, nil
 }
 
 // entry is GET /console/ledger/{index}.
-func (pg *Handlers) entry(w http.ResponseWriter, r *kit.Request) error {
-	index, err := pg.pathIndex(r)
+func (h *Handlers) entry(w http.ResponseWriter, r *kit.Request) error {
+	index, err := h.pathIndex(r)
 	if err != nil {
 		return err
 	}
-	leaf, err := pg.Ledger.Leaf(r.Context(), index)
+	leaf, err := h.Ledger.Leaf(r.Context(), index)
 	if err != nil {
 		return err
 	}
 
 	v := r.View("ledger", "entry.title", nil)
-	n := pg.Ledger.namesWithCertificates(r.Context(), v)
+	n := h.Ledger.namesWithCertificates(r.Context(), v)
 	hash := audit.LeafHash(leaf)
 	d := entryData{
 		Row:    newRow(v, n, index, leaf, nil),
@@ -155,13 +155,13 @@ func (pg *Handlers) entry(w http.ResponseWriter, r *kit.Request) error {
 		Raw:    hex.Dump(leaf),
 		Before: max(index, 1) - 1,
 		After:  index + 1,
-		Last:   index+1 >= pg.Recorder.Head().Size,
+		Last:   index+1 >= h.Recorder.Head().Size,
 	}
 
 	if l, err := audit.DecodeLeaf(leaf); err == nil {
 		d.OpID, d.Ledger = hex.EncodeToString(l.ID[:]), hex.EncodeToString(l.Ledger[:])
 		if l.Closes != audit.NoIndex { // the key and the requester are in the intent
-			intent, err := pg.Ledger.Leaf(r.Context(), l.Closes)
+			intent, err := h.Ledger.Leaf(r.Context(), l.Closes)
 			if err != nil {
 				return err
 			}
@@ -171,7 +171,7 @@ func (pg *Handlers) entry(w http.ResponseWriter, r *kit.Request) error {
 			}
 		}
 		if l.Kind == audit.KindIntent {
-			if d.Row, err = pg.Ledger.operationRow(r.Context(), v, n, audit.Found{Index: index, Leaf: l, Raw: leaf}); err != nil {
+			if d.Row, err = h.Ledger.operationRow(r.Context(), v, n, audit.Found{Index: index, Leaf: l, Raw: leaf}); err != nil {
 				return err
 			}
 		}
@@ -189,7 +189,7 @@ func (pg *Handlers) entry(w http.ResponseWriter, r *kit.Request) error {
 	// The page begins with the actor and the target.
 	d.Fields = slices.DeleteFunc(d.Fields, func(f kit.Fact) bool { return f.Text == d.Actor && f.To == "" || f == d.Target })
 
-	if text, err := pg.AuditLog.Checkpoint(r.Context()); err == nil {
+	if text, err := h.AuditLog.Checkpoint(r.Context()); err == nil {
 		_, size, err := checkpointHead(text)
 		d.Covered = err == nil && index < size
 	} else if !errors.Is(err, audit.ErrNotFound) {
@@ -197,7 +197,7 @@ func (pg *Handlers) entry(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	if d.Covered {
-		if d.Way, err = pg.drawInclusion(r.Context(), v, index); err != nil {
+		if d.Way, err = h.drawInclusion(r.Context(), v, index); err != nil {
 			return err
 		}
 	}
@@ -208,13 +208,13 @@ func (pg *Handlers) entry(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // proof is GET /console/ledger/{index}/proof (C2SP tlog-proof).
-func (pg *Handlers) proof(w http.ResponseWriter, r *kit.Request) error {
-	index, err := pg.pathIndex(r)
+func (h *Handlers) proof(w http.ResponseWriter, r *kit.Request) error {
+	index, err := h.pathIndex(r)
 	if err != nil {
 		return err
 	}
 
-	text, err := pg.AuditLog.CosignedProof(r.Context(), index)
+	text, err := h.AuditLog.CosignedProof(r.Context(), index)
 	if errors.Is(err, audit.ErrNotFound) {
 		return kit.Failure{Status: http.StatusServiceUnavailable, Text: "error.noProof", RetryAfter: 2}
 	}
@@ -226,8 +226,8 @@ func (pg *Handlers) proof(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // checkpoint is GET /console/ledger/checkpoint.
-func (pg *Handlers) checkpoint(w http.ResponseWriter, r *kit.Request) error {
-	text, err := pg.AuditLog.Checkpoint(r.Context())
+func (h *Handlers) checkpoint(w http.ResponseWriter, r *kit.Request) error {
+	text, err := h.AuditLog.Checkpoint(r.Context())
 	if errors.Is(err, audit.ErrNotFound) {
 		return kit.Failure{Status: http.StatusServiceUnavailable, Text: "error.noProof", RetryAfter: 2}
 	}
@@ -238,9 +238,9 @@ func (pg *Handlers) checkpoint(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // findByID finds an entry for Ctrl-K: #12.
-func (pg *Handlers) findByID(_ context.Context, v *kit.View, q string) ([]kit.Hit, error) {
+func (h *Handlers) findByID(_ context.Context, v *kit.View, q string) ([]kit.Hit, error) {
 	if text, ok := strings.CutPrefix(q, "#"); ok && v.MayOn(rbac.ReadAuditLog, rbac.Resource{}) {
-		if n, err := strconv.ParseUint(text, 10, 63); err == nil && n < pg.Recorder.Head().Size {
+		if n, err := strconv.ParseUint(text, 10, 63); err == nil && n < h.Recorder.Head().Size {
 			return []kit.Hit{v.Hit("entry.title", q, urls.Ledger.Entry(n))}, nil
 		}
 	}

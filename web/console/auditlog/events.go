@@ -14,10 +14,10 @@ import (
 const eventsTime = time.Second
 
 // events reads a page of events below an index, newest first. next is where the following page begins, or 0.
-func (pg *Handlers) events(ctx context.Context, v *kit.View, below uint64) (rows []Row, next uint64, err error) {
-	n := pg.Ledger.namesWithCertificates(ctx, v)
+func (h *Handlers) events(ctx context.Context, v *kit.View, below uint64) (rows []Row, next uint64, err error) {
+	n := h.Ledger.namesWithCertificates(ctx, v)
 	for begin := time.Now(); below > 0 && len(rows) < kit.PerPage && time.Since(begin) < eventsTime; {
-		page, err := pg.Ledger.operations(ctx, below, audit.Filter{}, kit.PerPage-len(rows))
+		page, err := h.Ledger.operations(ctx, below, audit.Filter{}, kit.PerPage-len(rows))
 		if err != nil {
 			return nil, 0, err
 		}
@@ -27,7 +27,7 @@ func (pg *Handlers) events(ctx context.Context, v *kit.View, below uint64) (rows
 				continue
 			}
 
-			row, err := pg.Ledger.rowWithReason(ctx, v, n, one)
+			row, err := h.Ledger.rowWithReason(ctx, v, n, one)
 			if err != nil {
 				return nil, 0, err
 			}

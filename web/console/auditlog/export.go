@@ -16,9 +16,9 @@ import (
 )
 
 // export is GET /console/ledger/export: everything that a search finds.
-func (pg *Handlers) export(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) export(w http.ResponseWriter, r *kit.Request) error {
 	v, f := r.View("ledger", "find.report", nil), readFilter(r)
-	keys, err := pg.Keys.List(r.Context())
+	keys, err := h.Keys.List(r.Context())
 	if err != nil {
 		return err
 	}
@@ -40,9 +40,9 @@ func (pg *Handlers) export(w http.ResponseWriter, r *kit.Request) error {
 			"col.entry", "col.utc", "find.op", "proposal.result", "col.what", "entry.hash", "col.key", "col.serial", "col.requester",
 		},
 		Rows: func(ctx context.Context, add func(...string) bool) error {
-			n := pg.Ledger.names(ctx, v)
+			n := h.Ledger.names(ctx, v)
 			for below := uint64(audit.NoIndex); below != 0; {
-				page, err := pg.Ledger.operations(ctx, below, filter, 500)
+				page, err := h.Ledger.operations(ctx, below, filter, 500)
 				if err != nil {
 					return err
 				}

@@ -51,7 +51,7 @@ const partTime = time.Second / 2
 
 // search is GET /console/ledger/find. Each request searches only briefly. While nothing is found, script requests the next
 // part automatically.
-func (pg *Handlers) search(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) search(w http.ResponseWriter, r *kit.Request) error {
 	q := r.URL.Query()
 	v := r.View("ledger", "find.title", nil)
 	d := findData{LedgerFilter: readFilter(r)}
@@ -65,25 +65,25 @@ func (pg *Handlers) search(w http.ResponseWriter, r *kit.Request) error {
 		d.Newest = urls.Ledger.Find(d.LedgerFilter)
 	}
 
-	keys, err := pg.Keys.List(r.Context())
+	keys, err := h.Keys.List(r.Context())
 	if err != nil {
 		return err
 	}
-	pg.fillChoices(v, &d, keys)
+	h.fillChoices(v, &d, keys)
 
 	filter, problem := parseFilter(v, &d.LedgerFilter, keys)
 	d.Problem = problem
 	if problem == "" && r.Partial && q.Has("counted") {
-		return pg.count(w, r, v, d, filter, below)
+		return h.count(w, r, v, d, filter, below)
 	}
 
 	if problem == "" {
-		page, err := pg.fillPage(r.Context(), below, filter)
+		page, err := h.fillPage(r.Context(), below, filter)
 		if err != nil {
 			return err
 		}
 
-		if d.Rows, err = pg.Ledger.rows(r.Context(), v, page.Found); err != nil {
+		if d.Rows, err = h.Ledger.rows(r.Context(), v, page.Found); err != nil {
 			return err
 		}
 
@@ -109,10 +109,10 @@ func (pg *Handlers) search(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // fillPage searches until the page is full, for as long as one part may take.
-func (pg *Handlers) fillPage(ctx context.Context, below uint64, filter audit.Filter) (audit.FoundPage, error) {
+func (h *Handlers) fillPage(ctx context.Context, below uint64, filter audit.Filter) (audit.FoundPage, error) {
 	page := audit.FoundPage{Next: below}
 	for begin := time.Now(); page.Next > 0 && len(page.Found) < findRows && time.Since(begin) < partTime; {
-		part, err := pg.Ledger.operations(ctx, page.Next, filter, findRows-len(page.Found))
+		part, err := h.Ledger.operations(ctx, page.Next, filter, findRows-len(page.Found))
 		if err != nil {
 			return page, err
 		}
@@ -138,14 +138,14 @@ func countOf(filter audit.Filter, found []audit.Found) (n uint64) {
 }
 
 // count adds the matches below an entry to those counted so far, for as long as one part may take.
-func (pg *Handlers) count(w http.ResponseWriter, r *kit.Request, v *kit.View, d findData, filter audit.Filter, below uint64) error {
+func (h *Handlers) count(w http.ResponseWriter, r *kit.Request, v *kit.View, d findData, filter audit.Filter, below uint64) error {
 	counted, err := strconv.ParseUint(r.URL.Query().Get("counted"), 10, 63)
 	if err != nil {
 		return kit.ErrBadCursor
 	}
 
 	for begin := time.Now(); below > 0 && time.Since(begin) < partTime; {
-		page, err := pg.Ledger.operations(r.Context(), below, filter, 2000)
+		page, err := h.Ledger.operations(r.Context(), below, filter, 2000)
 		if err != nil {
 			return fmt.Errorf("counting entries: %w", err)
 		}
@@ -182,7 +182,7 @@ func newFoundRow(v *kit.View, n names, one audit.Found) Row {
 }
 
 // fillChoices fills the lists of the form.
-func (pg *Handlers) fillChoices(v *kit.View, d *findData, keys []keys.Key) {
+func (h *Handlers) fillChoices(v *kit.View, d *findData, keys []keys.Key) {
 	for o := range audit.Op(256) {
 		if name := o.String(); !strings.HasPrefix(name, "op(") {
 			d.Ops = append(d.Ops, kit.Choice{Value: name, Text: v.Label("op.", name), Chosen: name == d.Op})
@@ -202,7 +202,7 @@ func (pg *Handlers) fillChoices(v *kit.View, d *findData, keys []keys.Key) {
 		d.Keys = append(d.Keys, kit.Choice{Value: name, Text: name, Chosen: name == d.Key})
 	}
 
-	for _, m := range pg.Cluster.HSMs() {
+	for _, m := range h.Cluster.HSMs() {
 		name := kit.Sanitize(m.Name, 64)
 		d.HSMs = append(d.HSMs, kit.Choice{Value: name, Text: name, Chosen: name == d.HSM})
 	}

@@ -47,8 +47,8 @@ const (
 )
 
 // drawInclusion draws the proof of an entry; nil: no checkpoint covers it yet.
-func (pg *Handlers) drawInclusion(ctx context.Context, v *kit.View, index uint64) (*inclusion, error) {
-	text, err := pg.AuditLog.CosignedProof(ctx, index)
+func (h *Handlers) drawInclusion(ctx context.Context, v *kit.View, index uint64) (*inclusion, error) {
+	text, err := h.AuditLog.CosignedProof(ctx, index)
 	if errors.Is(err, audit.ErrNotFound) {
 		return nil, nil
 	}
@@ -109,13 +109,13 @@ func (pg *Handlers) drawInclusion(ctx context.Context, v *kit.View, index uint64
 }
 
 // bundle is GET /console/ledger/{index}/proof.json: the proof with what chancery-verify needs.
-func (pg *Handlers) bundle(w http.ResponseWriter, r *kit.Request) error {
-	index, err := pg.pathIndex(r)
+func (h *Handlers) bundle(w http.ResponseWriter, r *kit.Request) error {
+	index, err := h.pathIndex(r)
 	if err != nil {
 		return err
 	}
 
-	bundle, err := pg.AuditLog.Bundle(r.Context(), index)
+	bundle, err := h.AuditLog.Bundle(r.Context(), index)
 	if errors.Is(err, audit.ErrProofPending) || errors.Is(err, audit.ErrNotFound) {
 		return kit.Failure{Status: http.StatusServiceUnavailable, Text: "error.noProof", RetryAfter: 2}
 	}

@@ -24,17 +24,17 @@ type Handlers struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Handlers) Table() kit.Table {
+func (h *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: Bundle,
 		Routes: []kit.Route{
-			{Path: "/console/ledger", Permission: rbac.ReadAuditLog, Get: pg.list},
-			{Path: "/console/ledger/checkpoint", Permission: rbac.ReadAuditLog, NoReturn: true, Get: pg.checkpoint},
-			{Path: "/console/ledger/{index}", Permission: rbac.ReadAuditLog, Overlay: kit.SidePanel, Get: pg.entry},
-			{Path: "/console/ledger/{index}/proof", Permission: rbac.ReadAuditLog, NoReturn: true, Get: pg.proof},
-			{Path: "/console/ledger/export", Permission: rbac.ReadAuditLog, NoReturn: true, Get: pg.export},
-			{Path: "/console/ledger/find", Permission: rbac.ReadAuditLog, PartsPolled: true, Get: pg.search},
-			{Path: "/console/ledger/{index}/proof.json", Permission: rbac.ReadAuditLog, Get: pg.bundle},
+			{Path: "/console/ledger", Permission: rbac.ReadAuditLog, Get: h.list},
+			{Path: "/console/ledger/checkpoint", Permission: rbac.ReadAuditLog, NoReturn: true, Get: h.checkpoint},
+			{Path: "/console/ledger/{index}", Permission: rbac.ReadAuditLog, Overlay: kit.SidePanel, Get: h.entry},
+			{Path: "/console/ledger/{index}/proof", Permission: rbac.ReadAuditLog, NoReturn: true, Get: h.proof},
+			{Path: "/console/ledger/export", Permission: rbac.ReadAuditLog, NoReturn: true, Get: h.export},
+			{Path: "/console/ledger/find", Permission: rbac.ReadAuditLog, PartsPolled: true, Get: h.search},
+			{Path: "/console/ledger/{index}/proof.json", Permission: rbac.ReadAuditLog, Get: h.bundle},
 		},
 		Menu: []kit.MenuItem{{
 			Page: "ledger", Text: "nav.ledger", Icon: "ledger", Shortcut: "l",
@@ -43,7 +43,7 @@ func (pg *Handlers) Table() kit.Table {
 		Unlisted: []kit.MenuItem{
 			{Text: "find.title", IsAction: true, AnyOf: []rbac.Permission{rbac.ReadAuditLog}, To: urls.Ledger.Explorer()},
 		},
-		Topics:   []kit.Topic{{Name: "ledger", Permission: rbac.ReadAuditLog, State: pg.Ledger.State}},
-		FindByID: pg.findByID,
+		Topics:   []kit.Topic{{Name: "ledger", Permission: rbac.ReadAuditLog, State: h.Ledger.State}},
+		FindByID: h.findByID,
 	}
 }

@@ -42,8 +42,8 @@ func newRow(v *kit.View, kind, name string, entry uint64) (out row) {
 }
 
 // list is GET /console/auth.
-func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
-	logins, err := pg.Workloads.Logins(r.Context())
+func (h *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
+	logins, err := h.Workloads.Logins(r.Context())
 	if err != nil {
 		return err
 	}
@@ -119,8 +119,8 @@ func actsOnRole(v *kit.View, scope string) (acts []kit.ActionLink) {
 }
 
 // paths is GET /console/auth/paths.
-func (pg *Handlers) paths(w http.ResponseWriter, r *kit.Request) error {
-	all, err := pg.Mounts(r.Context())
+func (h *Handlers) paths(w http.ResponseWriter, r *kit.Request) error {
+	all, err := h.Mounts(r.Context())
 	if err != nil {
 		return err
 	}

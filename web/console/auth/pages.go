@@ -38,18 +38,18 @@ type Handlers struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Handlers) Table() kit.Table {
+func (h *Handlers) Table() kit.Table {
 	return kit.Table{
 		Feature: feature.Logins,
 		Bundle:  bundle,
 		Routes: []kit.Route{
-			{Path: "/console/auth", Permission: rbac.ReadPolicies, Get: pg.list},
-			{Path: "/console/auth/paths", Permission: rbac.ReadPolicies, Get: pg.paths, Feature: feature.Vault},
-			{Path: "/console/auth/refusals", Permission: rbac.ReadServiceAccounts, Get: pg.refusals, EvenIfOff: true},
+			{Path: "/console/auth", Permission: rbac.ReadPolicies, Get: h.list},
+			{Path: "/console/auth/paths", Permission: rbac.ReadPolicies, Get: h.paths, Feature: feature.Vault},
+			{Path: "/console/auth/refusals", Permission: rbac.ReadServiceAccounts, Get: h.refusals, EvenIfOff: true},
 			{
 				Path: "/console/auth/revoke", Permission: rbac.ManageServiceAccounts, StepUp: true,
 				EvenIfOff: true,
-				Get:       pg.revokePage, Post: pg.revoke, Fields: []string{"scope", "reason"},
+				Get:       h.revokePage, Post: h.revoke, Fields: []string{"scope", "reason"},
 			},
 		},
 		Menu: []kit.MenuItem{{
@@ -103,8 +103,8 @@ func show(w http.ResponseWriter, v *kit.View, tab string, content any) error {
 }
 
 // refusals is GET /console/auth/refusals.
-func (pg *Handlers) refusals(w http.ResponseWriter, r *kit.Request) error {
-	all, err := pg.Workloads.Refusals(r.Context())
+func (h *Handlers) refusals(w http.ResponseWriter, r *kit.Request) error {
+	all, err := h.Workloads.Refusals(r.Context())
 	if err != nil {
 		return err
 	}

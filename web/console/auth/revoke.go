@@ -17,12 +17,12 @@ type revokeData struct {
 }
 
 // revokePage is GET /console/auth/revoke.
-func (pg *Handlers) revokePage(w http.ResponseWriter, r *kit.Request) error {
-	return pg.showRevoke(w, r, http.StatusOK, r.View("auth", "revoketokens.title", nil), r.URL.Query().Get("scope"))
+func (h *Handlers) revokePage(w http.ResponseWriter, r *kit.Request) error {
+	return h.showRevoke(w, r, http.StatusOK, r.View("auth", "revoketokens.title", nil), r.URL.Query().Get("scope"))
 }
 
-func (pg *Handlers) showRevoke(w http.ResponseWriter, r *kit.Request, status int, v *kit.View, scope string) error {
-	logins, err := pg.Workloads.Logins(r.Context())
+func (h *Handlers) showRevoke(w http.ResponseWriter, r *kit.Request, status int, v *kit.View, scope string) error {
+	logins, err := h.Workloads.Logins(r.Context())
 	if err != nil {
 		return err
 	}
@@ -38,16 +38,16 @@ func (pg *Handlers) showRevoke(w http.ResponseWriter, r *kit.Request, status int
 }
 
 // revoke is POST /console/auth/revoke.
-func (pg *Handlers) revoke(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) revoke(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
 	v := r.View("auth", "revoketokens.title", nil)
 	scope := strings.TrimSpace(r.Fields.Get("scope"))
-	err := pg.Workloads.RevokeScope(ctx, r.Session.Principal, scope, strings.TrimSpace(r.Fields.Get("reason")))
+	err := h.Workloads.RevokeScope(ctx, r.Session.Principal, scope, strings.TrimSpace(r.Fields.Get("reason")))
 	if refused := refusal.As(err); refused != nil {
 		v.Reject(refused.Field, v.Lang.Text("revoketokens.bad."+refused.Field))
-		return pg.showRevoke(w, r, http.StatusUnprocessableEntity, v, scope)
+		return h.showRevoke(w, r, http.StatusUnprocessableEntity, v, scope)
 	}
 	if err != nil {
 		return err

@@ -11,13 +11,13 @@ import (
 )
 
 // downloadManifest is POST /console/backups/{name}/manifest: it makes a manifest, and sends it with its proof in one file.
-func (pg *Handlers) downloadManifest(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) downloadManifest(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.DetachSlow(w)
 	defer cancel()
 
-	m, err := pg.Manifests.Manifest(ctx, r.PathValue("name"))
+	m, err := h.Manifests.Manifest(ctx, r.PathValue("name"))
 	if err != nil {
-		return pg.tokenFailed(w, r, err)
+		return h.tokenFailed(w, r, err)
 	}
 
 	var file bytes.Buffer

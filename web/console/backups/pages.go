@@ -26,16 +26,16 @@ type Handlers struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Handlers) Table() kit.Table {
+func (h *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
-			{Path: "/console/backups", Permission: rbac.ReadBackups, PartsPolled: true, Get: pg.list},
-			{Path: "/console/backups/{name}/verify", Permission: rbac.ManageBackups, Post: pg.verifyBackup},
-			{Path: "/console/backups/{name}/manifest", Permission: rbac.ManageBackups, Post: pg.downloadManifest},
-			{Path: "/console/backups/{name}/ask", Permission: rbac.Propose, Post: pg.askBackup, Fields: []string{"reason"}},
-			{Path: "/console/backups/{name}/designate", Permission: rbac.Propose, Post: pg.designate},
-			{Path: "/console/backups/{name}/remove", Permission: rbac.Propose, Post: pg.askRemoval},
+			{Path: "/console/backups", Permission: rbac.ReadBackups, PartsPolled: true, Get: h.list},
+			{Path: "/console/backups/{name}/verify", Permission: rbac.ManageBackups, Post: h.verifyBackup},
+			{Path: "/console/backups/{name}/manifest", Permission: rbac.ManageBackups, Post: h.downloadManifest},
+			{Path: "/console/backups/{name}/ask", Permission: rbac.Propose, Post: h.askBackup, Fields: []string{"reason"}},
+			{Path: "/console/backups/{name}/designate", Permission: rbac.Propose, Post: h.designate},
+			{Path: "/console/backups/{name}/remove", Permission: rbac.Propose, Post: h.askRemoval},
 		},
 		Menu: []kit.MenuItem{{
 			Page: "backups", Text: "nav.backups", Icon: "box", Shortcut: "b",

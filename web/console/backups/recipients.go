@@ -51,20 +51,20 @@ type backupsData struct {
 }
 
 // list is GET /console/backups.
-func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
-	return pg.show(w, r, http.StatusOK, nil)
+func (h *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
+	return h.show(w, r, http.StatusOK, nil)
 }
 
-func (pg *Handlers) show(w http.ResponseWriter, r *kit.Request, status int, refused *refusal) error {
+func (h *Handlers) show(w http.ResponseWriter, r *kit.Request, status int, refused *refusal) error {
 	ctx, cancel := r.Detach() // a token that does not answer may have used up the request's time
 	defer cancel()
 
-	all, err := pg.Backups.RecipientStatuses(ctx)
+	all, err := h.Backups.RecipientStatuses(ctx)
 	if err != nil {
 		return kit.ClusterFailure(err)
 	}
 
-	report := pg.Health.Report(ctx)
+	report := h.Health.Report(ctx)
 	facts := report.Facts
 	v := r.View("backups", "backups.title", nil)
 	d := backupsData{Answer: answer(v, facts), Refused: refused}
@@ -79,14 +79,14 @@ func (pg *Handlers) show(w http.ResponseWriter, r *kit.Request, status int, refu
 		if at := slices.IndexFunc(facts.Recipients, func(o health.Recipient) bool { return o.Name == rec.Name }); at >= 0 {
 			rec = facts.Recipients[at]
 		}
-		row, err := pg.recipientRow(ctx, v, rec)
+		row, err := h.recipientRow(ctx, v, rec)
 		if err != nil {
 			return err
 		}
 		d.Recipients = append(d.Recipients, row)
 	}
 
-	configured, err := pg.Tokens.BackupNames()
+	configured, err := h.Tokens.BackupNames()
 	if err != nil { // the rest of the page is still true
 		d.Unreadable = kit.Untrusted(err.Error())
 	}
@@ -100,7 +100,7 @@ func (pg *Handlers) show(w http.ResponseWriter, r *kit.Request, status int, refu
 		}
 	}
 
-	id, err := pg.Ledger.ID(ctx)
+	id, err := h.Ledger.ID(ctx)
 	if err != nil {
 		return err
 	}
@@ -134,8 +134,8 @@ func answer(v *kit.View, facts *health.Facts) kit.Badge {
 	return v.Badge("ok", "backups.yes", name)
 }
 
-func (pg *Handlers) recipientRow(ctx context.Context, v *kit.View, rec health.Recipient) (recipientRow, error) {
-	id, err := pg.Ledger.ID(ctx)
+func (h *Handlers) recipientRow(ctx context.Context, v *kit.View, rec health.Recipient) (recipientRow, error) {
+	id, err := h.Ledger.ID(ctx)
 	if err != nil {
 		return recipientRow{}, err
 	}
@@ -160,7 +160,7 @@ func (pg *Handlers) recipientRow(ctx context.Context, v *kit.View, rec health.Re
 		row.Missing = append(row.Missing, kit.Untrusted(name))
 	}
 
-	proofs, err := pg.AuditLog.FindQuickly(ctx, audit.NoIndex,
+	proofs, err := h.AuditLog.FindQuickly(ctx, audit.NoIndex,
 		audit.Filter{Op: audit.OpKeyProof, Actor: "backup:" + rec.Name, Outcome: audit.KindDone}, 1)
 	if err != nil {
 		return row, fmt.Errorf("looking for proofs of a backup: %w", err)
@@ -200,16 +200,16 @@ type checksData struct {
 }
 
 // verifyBackup is POST /console/backups/{name}/verify.
-func (pg *Handlers) verifyBackup(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) verifyBackup(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.DetachSlow(w)
 	defer cancel()
 
-	checks, err := pg.Backups.VerifyBackup(ctx, r.PathValue("name"))
+	checks, err := h.Backups.VerifyBackup(ctx, r.PathValue("name"))
 	if err != nil {
-		return pg.tokenFailed(w, r, err)
+		return h.tokenFailed(w, r, err)
 	}
 
-	all, err := pg.Backups.RecipientStatuses(ctx)
+	all, err := h.Backups.RecipientStatuses(ctx)
 	if err != nil {
 		return kit.ClusterFailure(err)
 	}

@@ -16,7 +16,7 @@ type refusal struct {
 }
 
 // refuse shows the page again, with what the user can mend. It returns any other error.
-func (pg *Handlers) refuse(w http.ResponseWriter, r *kit.Request, shown, cause error) error {
+func (h *Handlers) refuse(w http.ResponseWriter, r *kit.Request, shown, cause error) error {
 	f := kit.AsFailure(shown)
 	if f.Detail == "" || f.Status != http.StatusConflict && f.Status != http.StatusUnprocessableEntity {
 		return shown
@@ -33,18 +33,18 @@ func (pg *Handlers) refuse(w http.ResponseWriter, r *kit.Request, shown, cause e
 	}
 
 	r.Partial = false
-	return pg.show(w, r, f.Status, &why)
+	return h.show(w, r, f.Status, &why)
 }
 
 // tokenFailed is refuse for an error of the HSM cluster or of a backup HSM.
-func (pg *Handlers) tokenFailed(w http.ResponseWriter, r *kit.Request, err error) error {
-	return pg.refuse(w, r, kit.ClusterFailure(err), err)
+func (h *Handlers) tokenFailed(w http.ResponseWriter, r *kit.Request, err error) error {
+	return h.refuse(w, r, kit.ClusterFailure(err), err)
 }
 
 // draft shows a request for signing, or the page with the reason why it cannot be made.
-func (pg *Handlers) draft(w http.ResponseWriter, r *kit.Request, action string, parameters any) error {
-	if err := pg.Drafts.Show(w, r, "backups", action, parameters); err != nil {
-		return pg.refuse(w, r, err, err)
+func (h *Handlers) draft(w http.ResponseWriter, r *kit.Request, action string, parameters any) error {
+	if err := h.Drafts.Show(w, r, "backups", action, parameters); err != nil {
+		return h.refuse(w, r, err, err)
 	}
 	return nil
 }

@@ -37,20 +37,20 @@ type wavesRow struct {
 }
 
 // manageIssuer returns the user's permission on the issuer that the path names.
-func (pg *Handlers) manageIssuer(r *kit.Request) (*ra.IssuerManager, error) {
-	i, _, err := pg.findIssuer(r)
+func (h *Handlers) manageIssuer(r *kit.Request) (*ra.IssuerManager, error) {
+	i, _, err := h.findIssuer(r)
 	if err != nil {
 		return nil, err
 	}
-	return pg.RA.ManageIssuer(r.Caller(), i.Name)
+	return h.RA.ManageIssuer(r.Caller(), i.Name)
 }
 
-func (pg *Handlers) loadDrill(r *kit.Request, v *kit.View) (d drillData, err error) {
-	i, _, err := pg.findIssuer(r)
+func (h *Handlers) loadDrill(r *kit.Request, v *kit.View) (d drillData, err error) {
+	i, _, err := h.findIssuer(r)
 	if err != nil {
 		return d, err
 	}
-	now, err := pg.RA.Replacement(r.Context(), r.Session.Principal, i.Name)
+	now, err := h.RA.Replacement(r.Context(), r.Session.Principal, i.Name)
 	if err != nil {
 		return d, err
 	}
@@ -88,18 +88,18 @@ func (pg *Handlers) loadDrill(r *kit.Request, v *kit.View) (d drillData, err err
 }
 
 // drillPage is GET /console/cas/{name}/drill.
-func (pg *Handlers) drillPage(w http.ResponseWriter, r *kit.Request) error {
-	return pg.showDrill(w, r, "")
+func (h *Handlers) drillPage(w http.ResponseWriter, r *kit.Request) error {
+	return h.showDrill(w, r, "")
 }
 
 // drillLive is GET /console/cas/{name}/drill/live: the part that refreshes automatically.
-func (pg *Handlers) drillLive(w http.ResponseWriter, r *kit.Request) error {
-	return pg.showDrill(w, r, "live")
+func (h *Handlers) drillLive(w http.ResponseWriter, r *kit.Request) error {
+	return h.showDrill(w, r, "live")
 }
 
-func (pg *Handlers) showDrill(w http.ResponseWriter, r *kit.Request, block string) (err error) {
+func (h *Handlers) showDrill(w http.ResponseWriter, r *kit.Request, block string) (err error) {
 	v := r.View("cas", "drill.title", nil)
-	d, err := pg.loadDrill(r, v)
+	d, err := h.loadDrill(r, v)
 	if err != nil {
 		return err
 	}
@@ -109,8 +109,8 @@ func (pg *Handlers) showDrill(w http.ResponseWriter, r *kit.Request, block strin
 }
 
 // beginDrill is POST /console/cas/{name}/drill/begin. It signs nothing.
-func (pg *Handlers) beginDrill(w http.ResponseWriter, r *kit.Request) error {
-	issuer, err := pg.manageIssuer(r)
+func (h *Handlers) beginDrill(w http.ResponseWriter, r *kit.Request) error {
+	issuer, err := h.manageIssuer(r)
 	if err != nil {
 		return err
 	}
@@ -120,12 +120,12 @@ func (pg *Handlers) beginDrill(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // askReplacement is POST /console/cas/{name}/drill/ask: it drafts the request of the next step.
-func (pg *Handlers) askReplacement(w http.ResponseWriter, r *kit.Request) error {
-	i, _, err := pg.findIssuer(r)
+func (h *Handlers) askReplacement(w http.ResponseWriter, r *kit.Request) error {
+	i, _, err := h.findIssuer(r)
 	if err != nil {
 		return err
 	}
-	now, err := pg.RA.Replacement(r.Context(), r.Session.Principal, i.Name)
+	now, err := h.RA.Replacement(r.Context(), r.Session.Principal, i.Name)
 	if err != nil {
 		return err
 	}
@@ -133,7 +133,7 @@ func (pg *Handlers) askReplacement(w http.ResponseWriter, r *kit.Request) error 
 	for _, s := range now.Steps {
 		if s.State == "next" && s.Action != "" {
 			r.Fields.Set("reason", "The key of issuer "+i.Name+" is compromised: "+s.What)
-			return pg.Drafts.Show(w, r, "cas", s.Action, s.Parameters)
+			return h.Drafts.Show(w, r, "cas", s.Action, s.Parameters)
 		}
 	}
 

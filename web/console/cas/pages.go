@@ -28,30 +28,30 @@ type Handlers struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Handlers) Table() kit.Table {
+func (h *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
-			{Path: "/console/cas", Permission: rbac.ReadCertificates, Get: pg.tree},
-			{Path: "/console/cas/{name}/certificate.pem", Permission: rbac.ReadCertificates, Get: pg.certificate},
-			{Path: "/console/cas/new", Permission: rbac.Propose, Get: pg.wizardPage, Post: pg.wizardStep, Fields: wizardFields},
-			{Path: "/console/cas/sign", Permission: rbac.Propose, Get: pg.signPage, Post: pg.sign, Fields: signFields},
-			{Path: "/console/cas/{name}/renew", Permission: rbac.Propose, Get: pg.renewPage},
-			pg.revokeForm().Route(),
-			pg.crossSignForm().Route(),
-			{Path: "/console/cas/{name}/drill", Permission: rbac.ReadCertificates, Get: pg.drillPage},
-			{Path: "/console/cas/{name}/drill/live", Permission: rbac.ReadCertificates, Polled: true, Get: pg.drillLive},
+			{Path: "/console/cas", Permission: rbac.ReadCertificates, Get: h.tree},
+			{Path: "/console/cas/{name}/certificate.pem", Permission: rbac.ReadCertificates, Get: h.certificate},
+			{Path: "/console/cas/new", Permission: rbac.Propose, Get: h.wizardPage, Post: h.wizardStep, Fields: wizardFields},
+			{Path: "/console/cas/sign", Permission: rbac.Propose, Get: h.signPage, Post: h.sign, Fields: signFields},
+			{Path: "/console/cas/{name}/renew", Permission: rbac.Propose, Get: h.renewPage},
+			h.revokeForm().Route(),
+			h.crossSignForm().Route(),
+			{Path: "/console/cas/{name}/drill", Permission: rbac.ReadCertificates, Get: h.drillPage},
+			{Path: "/console/cas/{name}/drill/live", Permission: rbac.ReadCertificates, Polled: true, Get: h.drillLive},
 			{
 				Path: "/console/cas/{name}/drill/begin", Permission: rbac.RevokeCertificates,
-				Post: pg.beginDrill, Fields: []string{"reason"},
+				Post: h.beginDrill, Fields: []string{"reason"},
 			},
-			{Path: "/console/cas/{name}/drill/ask", Permission: rbac.Propose, Post: pg.askReplacement},
-			pg.wavesForm().Route(),
-			{Path: "/console/reports/{entry}", Permission: rbac.ReadCertificates, Get: pg.reportPage},
-			{Path: "/console/reports/{entry}/report.json", Permission: rbac.ReadCertificates, Get: pg.reportFile},
+			{Path: "/console/cas/{name}/drill/ask", Permission: rbac.Propose, Post: h.askReplacement},
+			h.wavesForm().Route(),
+			{Path: "/console/reports/{entry}", Permission: rbac.ReadCertificates, Get: h.reportPage},
+			{Path: "/console/reports/{entry}/report.json", Permission: rbac.ReadCertificates, Get: h.reportFile},
 			{
 				Path: "/console/cas/{name}/rotate", Permission: rbac.Propose,
-				Get: pg.rotatePage, Post: pg.rotateCA, Fields: []string{"reason"},
+				Get: h.rotatePage, Post: h.rotateCA, Fields: []string{"reason"},
 			},
 		},
 		Unlisted: []kit.MenuItem{
@@ -62,7 +62,7 @@ func (pg *Handlers) Table() kit.Table {
 			Page: "cas", Text: "nav.cas", Icon: "tree", Shortcut: "i",
 			AnyOf: []rbac.Permission{rbac.ReadCertificates}, To: urls.CAs.List(),
 		}},
-		Topics:  []kit.Topic{{Name: "drills", Permission: rbac.ReadCertificates, State: pg.drillsState}},
+		Topics:  []kit.Topic{{Name: "drills", Permission: rbac.ReadCertificates, State: h.drillsState}},
 		English: phrases,
 		PolicyHomes: map[string]kit.PolicyHome{
 			ca.IssuerPolicy: {Page: "cas", Text: "nav.cas", Permission: rbac.ReadCertificates, To: urls.CAs.List()},
@@ -71,6 +71,6 @@ func (pg *Handlers) Table() kit.Table {
 	}
 }
 
-func (pg *Handlers) drillsState(now time.Time) string {
-	return pg.Drills.Progress() + " " + pg.Ledger.State(now)
+func (h *Handlers) drillsState(now time.Time) string {
+	return h.Drills.Progress() + " " + h.Ledger.State(now)
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"sync"
 
-	"chancery/ca/drill"
+	"chancery/ca/firedrill"
 	"chancery/ops/cas"
 	"chancery/web/console/kit"
 )
@@ -31,12 +31,12 @@ var phrases = map[string]string{
 	"phrase.distribute":     cas.StepDistribute,
 	"phrase.broken":         cas.DrillBroken,
 	"phrase.crowded":        cas.DrillCrowded,
-	"phrase.waitsElsewhere": drill.WaitsElsewhere,
-	"phrase.waitsCA":        drill.WaitsCA,
-	"phrase.waitsHSM":       drill.WaitsHSM,
-	"phrase.waitsOfficers":  drill.WaitsOfficers,
-	"phrase.waitsPerson":    drill.WaitsPerson,
-	"phrase.waitsClient":    drill.WaitsClient,
+	"phrase.waitsElsewhere": firedrill.WaitsElsewhere,
+	"phrase.waitsCA":        firedrill.WaitsCA,
+	"phrase.waitsHSM":       firedrill.WaitsHSM,
+	"phrase.waitsOfficers":  firedrill.WaitsOfficers,
+	"phrase.waitsPerson":    firedrill.WaitsPerson,
+	"phrase.waitsClient":    firedrill.WaitsClient,
 }
 
 // phraseForms find the values in a sentence.

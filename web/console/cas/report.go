@@ -9,7 +9,7 @@ import (
 
 	"chancery/api"
 	"chancery/ca"
-	"chancery/ca/drill"
+	"chancery/ca/firedrill"
 	"chancery/internal/refusal"
 	"chancery/ops/cas"
 	"chancery/web/console/kit"
@@ -18,7 +18,7 @@ import (
 
 // reportData is the page of a report, made to be printed.
 type reportData struct {
-	*drill.Report
+	*firedrill.Report
 	Entry        uint64
 	Name         kit.Untrusted
 	Next         kit.Untrusted
@@ -57,13 +57,13 @@ type entryRow struct {
 const casesShown = 200
 
 // findReport finds the report of the path, if the user may read about its issuer.
-func (pg *Handlers) findReport(r *kit.Request) (*ca.ReportRecord, error) {
+func (h *Handlers) findReport(r *kit.Request) (*ca.ReportRecord, error) {
 	entry, err := strconv.ParseUint(r.PathValue("entry"), 10, 62)
 	if err != nil {
 		return nil, kit.ErrNotFound
 	}
 
-	kept, err := pg.RA.Report(r.Context(), r.Session.Principal, entry)
+	kept, err := h.RA.Report(r.Context(), r.Session.Principal, entry)
 	if denial := (*refusal.Error)(nil); errors.As(err, &denial) {
 		return nil, kit.ErrNotFound
 	}
@@ -71,8 +71,8 @@ func (pg *Handlers) findReport(r *kit.Request) (*ca.ReportRecord, error) {
 }
 
 // reportFile is GET /console/reports/{entry}/report.json: the bytes whose hash the audit log has.
-func (pg *Handlers) reportFile(w http.ResponseWriter, r *kit.Request) error {
-	kept, err := pg.findReport(r)
+func (h *Handlers) reportFile(w http.ResponseWriter, r *kit.Request) error {
+	kept, err := h.findReport(r)
 	if err != nil {
 		return err
 	}
@@ -86,8 +86,8 @@ func operationText(v *kit.View, what string) kit.Untrusted {
 }
 
 // reportPage is GET /console/reports/{entry}.
-func (pg *Handlers) reportPage(w http.ResponseWriter, r *kit.Request) error {
-	kept, err := pg.findReport(r)
+func (h *Handlers) reportPage(w http.ResponseWriter, r *kit.Request) error {
+	kept, err := h.findReport(r)
 	if err != nil {
 		return err
 	}
@@ -95,7 +95,7 @@ func (pg *Handlers) reportPage(w http.ResponseWriter, r *kit.Request) error {
 		return kit.Redirect(w, urls.CAs.ReportFile(kept.Entry))
 	}
 
-	report, err := drill.ReadReport(kept)
+	report, err := firedrill.ReadReport(kept)
 	if err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func (pg *Handlers) reportPage(w http.ResponseWriter, r *kit.Request) error {
 		d.Done = append(d.Done, newRotationRow(v, cas.RotationStep{What: s.What, State: s.State}))
 	}
 
-	toll := func(list []drill.TollCount) (out []impactRow) {
+	toll := func(list []firedrill.TollCount) (out []impactRow) {
 		for _, x := range list {
 			out = append(out, impactRow{kit.Untrusted(x.What), kit.Untrusted(x.Example), kit.Thousands(uint64(x.Certificates))})
 		}

@@ -17,8 +17,8 @@ import (
 )
 
 // findIssuer finds the CA that the path names.
-func (pg *Handlers) findIssuer(r *kit.Request) (ca.IssuerInfo, []ca.IssuerInfo, error) {
-	all, err := pg.Registry.Issuers(r.Context())
+func (h *Handlers) findIssuer(r *kit.Request) (ca.IssuerInfo, []ca.IssuerInfo, error) {
+	all, err := h.Registry.Issuers(r.Context())
 	if err != nil {
 		return ca.IssuerInfo{}, nil, err
 	}
@@ -49,9 +49,9 @@ func newRotationRow(v *kit.View, s cas.RotationStep) rotationRow {
 }
 
 // revocationOf returns what revokes the CA that the path names: for a CA whose key is elsewhere, all its certificates in force.
-func (pg *Handlers) revocationOf(r *kit.Request) (admin.RevokeIssuerParameters, error) {
+func (h *Handlers) revocationOf(r *kit.Request) (admin.RevokeIssuerParameters, error) {
 	p := admin.RevokeIssuerParameters{Name: r.PathValue("name")}
-	all, err := pg.findSubordinate(r)
+	all, err := h.findSubordinate(r)
 	if err != nil {
 		return p, err
 	}
@@ -63,23 +63,23 @@ func (pg *Handlers) revocationOf(r *kit.Request) (admin.RevokeIssuerParameters, 
 	}
 
 	if len(p.Serials) == 0 {
-		_, _, err = pg.findIssuer(r)
+		_, _, err = h.findIssuer(r)
 	}
 
 	return p, err
 }
 
-func (pg *Handlers) revokeForm() kit.Form {
+func (h *Handlers) revokeForm() kit.Form {
 	cause := kit.Input{Name: "cause", Label: "revoke.reason", Type: kit.Selection, Required: true, Prompt: "revoke.choose"}
 	return kit.Form{
 		Path: "/console/cas/{name}/revoke", Permission: rbac.Propose, Page: "cas", Parent: urls.CAs.List(),
 		Title: "revoke-ca.title", Explanation: "revoke-ca.means", Button: "ask.draft", ButtonID: "draft", Danger: true,
-		Inputs: []kit.Input{cause, kit.RequestReason}, Prepare: pg.prepareRevoke, Submit: pg.revokeCA,
+		Inputs: []kit.Input{cause, kit.RequestReason}, Prepare: h.prepareRevoke, Submit: h.revokeCA,
 	}
 }
 
-func (pg *Handlers) prepareRevoke(r *kit.Request, v *kit.View, page *kit.FormPage) error {
-	p, err := pg.revocationOf(r)
+func (h *Handlers) prepareRevoke(r *kit.Request, v *kit.View, page *kit.FormPage) error {
+	p, err := h.revocationOf(r)
 	if err != nil {
 		return err
 	}
@@ -103,26 +103,26 @@ func (pg *Handlers) prepareRevoke(r *kit.Request, v *kit.View, page *kit.FormPag
 }
 
 // revokeCA is POST /console/cas/{name}/revoke: it drafts the proposal.
-func (pg *Handlers) revokeCA(w http.ResponseWriter, r *kit.Request) error {
-	p, err := pg.revocationOf(r)
+func (h *Handlers) revokeCA(w http.ResponseWriter, r *kit.Request) error {
+	p, err := h.revocationOf(r)
 	if err != nil {
 		return err
 	}
 	p.Cause = r.Fields.Get("cause")
-	return pg.Drafts.Show(w, r, "cas", admin.RevokeIssuer, p)
+	return h.Drafts.Show(w, r, "cas", admin.RevokeIssuer, p)
 }
 
-func (pg *Handlers) crossSignForm() kit.Form {
+func (h *Handlers) crossSignForm() kit.Form {
 	return kit.Form{
 		Path: "/console/cas/{name}/cross-sign", Permission: rbac.Propose, Page: "cas", Parent: urls.CAs.List(),
 		Title: "cross.title", Explanation: "cross.means", Button: "ask.draft", ButtonID: "draft",
 		Inputs:  []kit.Input{{Name: "by", Label: "cross.by", Type: kit.Selection, Required: true}, kit.RequestReason},
-		Prepare: pg.prepareCrossSign, Submit: pg.crossSign,
+		Prepare: h.prepareCrossSign, Submit: h.crossSign,
 	}
 }
 
-func (pg *Handlers) prepareCrossSign(r *kit.Request, _ *kit.View, page *kit.FormPage) error {
-	i, all, err := pg.findIssuer(r)
+func (h *Handlers) prepareCrossSign(r *kit.Request, _ *kit.View, page *kit.FormPage) error {
+	i, all, err := h.findIssuer(r)
 	if err != nil {
 		return err
 	}
@@ -142,8 +142,8 @@ func (pg *Handlers) prepareCrossSign(r *kit.Request, _ *kit.View, page *kit.Form
 }
 
 // crossSign is POST /console/cas/{name}/cross-sign: it drafts the proposal.
-func (pg *Handlers) crossSign(w http.ResponseWriter, r *kit.Request) error {
-	i, _, err := pg.findIssuer(r)
+func (h *Handlers) crossSign(w http.ResponseWriter, r *kit.Request) error {
+	i, _, err := h.findIssuer(r)
 	if err != nil {
 		return err
 	}
@@ -151,16 +151,16 @@ func (pg *Handlers) crossSign(w http.ResponseWriter, r *kit.Request) error {
 	if cert, err := certfile.Parse(i.DER); err == nil && cert.MaxPathLenZero {
 		profile = "issuing"
 	}
-	return pg.Drafts.Show(w, r, "cas", admin.CrossSign, admin.CrossParameters{By: r.Fields.Get("by"), Of: i.Name, Profile: profile})
+	return h.Drafts.Show(w, r, "cas", admin.CrossSign, admin.CrossParameters{By: r.Fields.Get("by"), Of: i.Name, Profile: profile})
 }
 
 // rotatePage is GET /console/cas/{name}/rotate: the progress of the rotation.
-func (pg *Handlers) rotatePage(w http.ResponseWriter, r *kit.Request) error {
-	i, _, err := pg.findIssuer(r)
+func (h *Handlers) rotatePage(w http.ResponseWriter, r *kit.Request) error {
+	i, _, err := h.findIssuer(r)
 	if err != nil {
 		return err
 	}
-	steps, err := pg.Rotations.Rotation(r.Context(), i.Name)
+	steps, err := h.Rotations.Rotation(r.Context(), i.Name)
 	if err != nil {
 		return err
 	}
@@ -182,12 +182,12 @@ func (pg *Handlers) rotatePage(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // rotateCA is POST /console/cas/{name}/rotate: it drafts the request of the next step.
-func (pg *Handlers) rotateCA(w http.ResponseWriter, r *kit.Request) error {
-	i, _, err := pg.findIssuer(r)
+func (h *Handlers) rotateCA(w http.ResponseWriter, r *kit.Request) error {
+	i, _, err := h.findIssuer(r)
 	if err != nil {
 		return err
 	}
-	steps, err := pg.Rotations.Rotation(r.Context(), i.Name)
+	steps, err := h.Rotations.Rotation(r.Context(), i.Name)
 	if err != nil {
 		return err
 	}
@@ -197,7 +197,7 @@ func (pg *Handlers) rotateCA(w http.ResponseWriter, r *kit.Request) error {
 			if strings.TrimSpace(r.Fields.Get("reason")) == "" {
 				r.Fields.Set("reason", fmt.Sprintf("Rotation of issuer %s, step %d of %d: %s", i.Name, n+1, len(steps), s.What))
 			}
-			return pg.Drafts.Show(w, r, "cas", s.Action, s.Parameters)
+			return h.Drafts.Show(w, r, "cas", s.Action, s.Parameters)
 		}
 	}
 

@@ -68,21 +68,21 @@ func subordinateRows(v *kit.View, all []ca.Subordinate) (rows []subordinateRow) 
 }
 
 // findSubordinate returns the certificates of the CA, whose key is elsewhere, that the path names: ordered by expiry, earliest first.
-func (pg *Handlers) findSubordinate(r *kit.Request) ([]ca.Subordinate, error) {
-	issuers, err := pg.Registry.Issuers(r.Context())
+func (h *Handlers) findSubordinate(r *kit.Request) ([]ca.Subordinate, error) {
+	issuers, err := h.Registry.Issuers(r.Context())
 	return ca.SubordinatesNamed(issuers, r.PathValue("name")), err
 }
 
 var signFields = []string{"name", "parent", "profile", "csr", "path_len", "validity", "permit", "deny", "reason"}
 
 // signPage is GET /console/cas/sign.
-func (pg *Handlers) signPage(w http.ResponseWriter, r *kit.Request) error {
-	return pg.showSign(w, r, map[string]string{"path_len": "0"}, nil)
+func (h *Handlers) signPage(w http.ResponseWriter, r *kit.Request) error {
+	return h.showSign(w, r, map[string]string{"path_len": "0"}, nil)
 }
 
 // renewPage is GET /console/cas/{name}/renew: the same form, with the limits that the CA has.
-func (pg *Handlers) renewPage(w http.ResponseWriter, r *kit.Request) error {
-	all, err := pg.findSubordinate(r)
+func (h *Handlers) renewPage(w http.ResponseWriter, r *kit.Request) error {
+	all, err := h.findSubordinate(r)
 	if err != nil {
 		return err
 	}
@@ -92,14 +92,14 @@ func (pg *Handlers) renewPage(w http.ResponseWriter, r *kit.Request) error {
 
 	was := ca.LastSigned(all)
 	permit, deny := certprofile.WithoutImplied(certpath.Rules(was.Cert))
-	return pg.showSign(w, r, map[string]string{
+	return h.showSign(w, r, map[string]string{
 		"name": was.Name, "parent": was.Parent, "path_len": strconv.Itoa(was.Cert.MaxPathLen),
 		"permit": strings.Join(permit, " "), "deny": strings.Join(deny, " "),
 	}, nil)
 }
 
 // sign is POST /console/cas/sign: it drafts the proposal.
-func (pg *Handlers) sign(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) sign(w http.ResponseWriter, r *kit.Request) error {
 	values := map[string]string{}
 	for _, name := range signFields {
 		values[name] = strings.TrimSpace(r.Fields.Get(name))
@@ -108,32 +108,32 @@ func (pg *Handlers) sign(w http.ResponseWriter, r *kit.Request) error {
 	csr, err := certfile.Request([]byte(values["csr"]))
 	if err != nil {
 		delete(values, "csr") // the value may be a private key
-		return pg.showSign(w, r, values, errors.New("csr: "+err.Error()))
+		return h.showSign(w, r, values, errors.New("csr: "+err.Error()))
 	}
 
 	pathLen, err := strconv.Atoi(values["path_len"])
 	if err != nil {
-		return pg.showSign(w, r, values, errors.New(r.Lang.Text("subordinate.pathLen")))
+		return h.showSign(w, r, values, errors.New(r.Lang.Text("subordinate.pathLen")))
 	}
 
-	err = pg.Drafts.Show(w, r, "cas", admin.SignSubordinate, admin.SubordinateParameters{
+	err = h.Drafts.Show(w, r, "cas", admin.SignSubordinate, admin.SubordinateParameters{
 		Name: values["name"], Issuer: values["parent"], Profile: values["profile"], CSR: csr, PathLen: pathLen,
 		Validity: values["validity"], Permit: certprofile.SplitRules(values["permit"]), Deny: certprofile.SplitRules(values["deny"]),
 	})
 	if f := kit.AsFailure(err); f.Status == http.StatusUnprocessableEntity {
-		return pg.showSign(w, r, values, errors.New(string(f.Detail)))
+		return h.showSign(w, r, values, errors.New(string(f.Detail)))
 	}
 
 	return err
 }
 
-func (pg *Handlers) showSign(w http.ResponseWriter, r *kit.Request, values map[string]string, problem error) error {
-	issuers, err := pg.Registry.Issuers(r.Context())
+func (h *Handlers) showSign(w http.ResponseWriter, r *kit.Request, values map[string]string, problem error) error {
+	issuers, err := h.Registry.Issuers(r.Context())
 	if err != nil {
 		return err
 	}
 
-	profiles, err := pg.Registry.Profiles(r.Context())
+	profiles, err := h.Registry.Profiles(r.Context())
 	if err != nil {
 		return err
 	}

@@ -53,13 +53,13 @@ type caRow struct {
 }
 
 // tree is GET /console/cas: the tree of all CAs.
-func (pg *Handlers) tree(w http.ResponseWriter, r *kit.Request) error {
-	all, err := pg.RA.Issuers(r.Context(), r.Session.Principal) // a user may see a CA and not the root above it
+func (h *Handlers) tree(w http.ResponseWriter, r *kit.Request) error {
+	all, err := h.RA.Issuers(r.Context(), r.Session.Principal) // a user may see a CA and not the root above it
 	if err != nil {
 		return err
 	}
 	v := r.View("cas", "cas.title", nil)
-	hsmKeys := pg.Cluster.Keys()
+	hsmKeys := h.Cluster.Keys()
 
 	var children func(parent string, depth int) ([]caRow, error)
 	children = func(parent string, depth int) (out []caRow, err error) {
@@ -69,7 +69,7 @@ func (pg *Handlers) tree(w http.ResponseWriter, r *kit.Request) error {
 				continue
 			}
 
-			row, err := pg.caRow(r.Context(), v, i, hsmKeys)
+			row, err := h.caRow(r.Context(), v, i, hsmKeys)
 			if err != nil {
 				return nil, err
 			}
@@ -90,7 +90,7 @@ func (pg *Handlers) tree(w http.ResponseWriter, r *kit.Request) error {
 	return bundle.Show(w, http.StatusOK, "cas", v)
 }
 
-func (pg *Handlers) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsmKeys []hsmstore.KeyInfo) (row caRow, err error) {
+func (h *Handlers) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsmKeys []hsmstore.KeyInfo) (row caRow, err error) {
 	cert, err := certfile.Parse(i.DER)
 	if err != nil {
 		return row, fmt.Errorf("reading the certificate of issuer %s: %w", i.Name, err)
@@ -144,7 +144,7 @@ func (pg *Handlers) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsm
 	row.caLimits = limitsOf(v, cert)
 	row.Subordinates = subordinateRows(v, i.Subordinates)
 
-	crl, err := pg.CRLs.CRL(ctx, i.Name, 0, false)
+	crl, err := h.CRLs.CRL(ctx, i.Name, 0, false)
 	switch {
 	case err != nil:
 		row.CRL = v.Badge("bad", "crl.none")
@@ -195,8 +195,8 @@ func (pg *Handlers) caRow(ctx context.Context, v *kit.View, i ca.IssuerInfo, hsm
 }
 
 // certificate is GET /console/cas/{name}/certificate.pem.
-func (pg *Handlers) certificate(w http.ResponseWriter, r *kit.Request) error {
-	all, err := pg.RA.Issuers(r.Context(), r.Session.Principal)
+func (h *Handlers) certificate(w http.ResponseWriter, r *kit.Request) error {
+	all, err := h.RA.Issuers(r.Context(), r.Session.Principal)
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"chancery/api/rbac"
-	"chancery/ca/drill"
+	"chancery/ca/firedrill"
 	"chancery/ca/renewal"
 	"chancery/feature"
 	"chancery/web/console/kit"
@@ -16,7 +16,7 @@ import (
 )
 
 // wavesForm tells ACME clients to renew.
-func (pg *Handlers) wavesForm() kit.Form {
+func (h *Handlers) wavesForm() kit.Form {
 	return kit.Form{
 		Path: "/console/cas/{name}/waves", Permission: rbac.RevokeCertificates, StepUp: true, Page: "cas",
 		Title: "waves.title", Button: "waves.do", ButtonID: "do-waves", Danger: true,
@@ -25,17 +25,17 @@ func (pg *Handlers) wavesForm() kit.Form {
 			{Name: "hours", Label: "waves.hours", Type: kit.Number, Required: true, MaxLength: 3, Value: "1"},
 			{Name: "page", Label: "waves.page", Type: kit.URL, MaxLength: 1000},
 		},
-		Prepare: pg.prepareWaves, Submit: pg.scheduleWaves,
+		Prepare: h.prepareWaves, Submit: h.scheduleWaves,
 	}
 }
 
-func (pg *Handlers) prepareWaves(r *kit.Request, v *kit.View, page *kit.FormPage) error {
-	if _, err := pg.manageIssuer(r); err != nil {
+func (h *Handlers) prepareWaves(r *kit.Request, v *kit.View, page *kit.FormPage) error {
+	if _, err := h.manageIssuer(r); err != nil {
 		return err
 	}
 
 	name := r.PathValue("name")
-	now, err := pg.RA.Replacement(r.Context(), r.Session.Principal, name)
+	now, err := h.RA.Replacement(r.Context(), r.Session.Principal, name)
 	if err != nil {
 		return err
 	}
@@ -46,8 +46,8 @@ func (pg *Handlers) prepareWaves(r *kit.Request, v *kit.View, page *kit.FormPage
 
 	// The newest report says how many waves the HSMs can do.
 	if len(now.Reports) > 0 {
-		if kept, err := pg.RA.Report(r.Context(), r.Session.Principal, now.Reports[0]); err == nil {
-			if report, err := drill.ReadReport(kept); err == nil {
+		if kept, err := h.RA.Report(r.Context(), r.Session.Principal, now.Reports[0]); err == nil {
+			if report, err := firedrill.ReadReport(kept); err == nil {
 				page.Input("waves").Value = strconv.Itoa(max(1, report.Pace.Waves))
 			}
 		}
@@ -55,8 +55,8 @@ func (pg *Handlers) prepareWaves(r *kit.Request, v *kit.View, page *kit.FormPage
 	return nil
 }
 
-func (pg *Handlers) scheduleWaves(w http.ResponseWriter, r *kit.Request) error {
-	issuer, err := pg.manageIssuer(r)
+func (h *Handlers) scheduleWaves(w http.ResponseWriter, r *kit.Request) error {
+	issuer, err := h.manageIssuer(r)
 	if err != nil {
 		return err
 	}

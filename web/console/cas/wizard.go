@@ -30,12 +30,12 @@ type wizardData struct {
 }
 
 // wizardPage is GET /console/cas/new.
-func (pg *Handlers) wizardPage(w http.ResponseWriter, r *kit.Request) error {
-	return pg.showWizard(w, r, "identity", nil)
+func (h *Handlers) wizardPage(w http.ResponseWriter, r *kit.Request) error {
+	return h.showWizard(w, r, "identity", nil)
 }
 
 // wizardStep is POST of the same path. The field step says where the user wants to go; the answers before it are checked first.
-func (pg *Handlers) wizardStep(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) wizardStep(w http.ResponseWriter, r *kit.Request) error {
 	field := func(name string) string { return strings.TrimSpace(r.Fields.Get(name)) }
 	p := admin.IssuerParameters{
 		Name: field("name"), Parent: field("parent"), Profile: field("profile"), Algorithm: field("algorithm"),
@@ -44,7 +44,7 @@ func (pg *Handlers) wizardStep(w http.ResponseWriter, r *kit.Request) error {
 	}
 	p.Subject = p.Subject.Filter(func(a dn.Attribute) bool { return a.Value != "" })
 
-	all, err := pg.Registry.Issuers(r.Context())
+	all, err := h.Registry.Issuers(r.Context())
 	if err != nil {
 		return err
 	}
@@ -59,26 +59,26 @@ func (pg *Handlers) wizardStep(w http.ResponseWriter, r *kit.Request) error {
 
 	switch step := field("step"); {
 	case problem != nil:
-		return pg.showWizard(w, r, "identity", problem)
+		return h.showWizard(w, r, "identity", problem)
 	case step == "identity" || step == "key" || step == "limits":
-		return pg.showWizard(w, r, step, nil)
+		return h.showWizard(w, r, step, nil)
 	}
 
-	err = pg.Drafts.Show(w, r, "cas", admin.MakeIssuer, p)
+	err = h.Drafts.Show(w, r, "cas", admin.MakeIssuer, p)
 	if f := kit.AsFailure(err); f.Status == http.StatusUnprocessableEntity {
-		return pg.showWizard(w, r, "limits", errors.New(string(f.Detail)))
+		return h.showWizard(w, r, "limits", errors.New(string(f.Detail)))
 	}
 
 	return err
 }
 
-func (pg *Handlers) showWizard(w http.ResponseWriter, r *kit.Request, step string, problem error) error {
-	issuers, err := pg.Registry.Issuers(r.Context())
+func (h *Handlers) showWizard(w http.ResponseWriter, r *kit.Request, step string, problem error) error {
+	issuers, err := h.Registry.Issuers(r.Context())
 	if err != nil {
 		return err
 	}
 
-	profiles, err := pg.Registry.Profiles(r.Context())
+	profiles, err := h.Registry.Profiles(r.Context())
 	if err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func (pg *Handlers) showWizard(w http.ResponseWriter, r *kit.Request, step strin
 	d.Parents = parentChoices(issuers, d.Values["parent"])
 	profiles = slices.DeleteFunc(slices.Clone(profiles), func(p *certprofile.Profile) bool { return p.Name == ca.SubordinateProfile })
 	d.Profiles = profileChoices(v, profiles, cmp.Or(d.Values["profile"], "issuing"))
-	algorithms := append([]string{"P-256", "P-384", "RSA-3072", "RSA-4096"}, keys.PostQuantum(pg.Cluster.HSMs(), audit.PurposeIssuer)...)
+	algorithms := append([]string{"P-256", "P-384", "RSA-3072", "RSA-4096"}, keys.PostQuantum(h.Cluster.HSMs(), audit.PurposeIssuer)...)
 	d.Algorithms = kit.Choices(algorithms, d.Values["algorithm"])
 	if problem != nil {
 		d.Problem, status = kit.Verbatim(problem.Error()), http.StatusUnprocessableEntity

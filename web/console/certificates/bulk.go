@@ -88,7 +88,7 @@ func notRevoked(err error) kit.Failure {
 }
 
 // countRevocable counts the search results that the user may revoke, up to a limit.
-func (pg *Handlers) countRevocable(v *kit.View, r *kit.Request, q string, limit int) (bulkData, error) {
+func (h *Handlers) countRevocable(v *kit.View, r *kit.Request, q string, limit int) (bulkData, error) {
 	d := bulkData{Query: q, Line: v.Site.Shell.Command("cert revoke --search " + kit.ShellQuote(q) + " --cause superseded")}
 	for _, why := range allowedReasons {
 		d.Reasons = append(d.Reasons, kit.Choice{Value: why.String(), Text: reasonText(v, why)})
@@ -96,7 +96,7 @@ func (pg *Handlers) countRevocable(v *kit.View, r *kit.Request, q string, limit 
 
 	d.Only = v.Sent("only") == "yes"
 	search := ra.Search{Text: q, At: v.Now, Limit: limit, Comment: v.Sent("comment"), Only: d.Only}
-	selection, err := pg.RA.Select(r.Context(), r.Caller(), search)
+	selection, err := h.RA.Select(r.Context(), r.Caller(), search)
 	if bad, ok := errors.AsType[*certsearch.Error](err); ok {
 		d.Bad = SearchError(v, bad)
 		return d, nil
@@ -133,9 +133,9 @@ func (pg *Handlers) countRevocable(v *kit.View, r *kit.Request, q string, limit 
 }
 
 // revokeFoundPage is GET /console/certificates/revoke: it changes nothing.
-func (pg *Handlers) revokeFoundPage(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) revokeFoundPage(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("certificates", "bulk.title", nil)
-	d, err := pg.countRevocable(v, r, strings.TrimSpace(r.URL.Query().Get("q")), bulkCountLimit)
+	d, err := h.countRevocable(v, r, strings.TrimSpace(r.URL.Query().Get("q")), bulkCountLimit)
 	if err != nil {
 		return err
 	}
@@ -144,10 +144,10 @@ func (pg *Handlers) revokeFoundPage(w http.ResponseWriter, r *kit.Request) error
 }
 
 // revokeFound is POST of the same path. Once begun, it continues when the browser disconnects; it may be repeated.
-func (pg *Handlers) revokeFound(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) revokeFound(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("certificates", "bulk.title", nil)
 	// the usual time limit applies to the search
-	d, err := pg.countRevocable(v, r, strings.TrimSpace(r.Fields.Get("q")), bulkLimit)
+	d, err := h.countRevocable(v, r, strings.TrimSpace(r.Fields.Get("q")), bulkLimit)
 	if err != nil {
 		return err
 	}
@@ -176,7 +176,7 @@ func (pg *Handlers) revokeFound(w http.ResponseWriter, r *kit.Request) error {
 			return err
 		}
 		r.Fields.Set("reason", r.Fields.Get("why")) // the justification, under its usual field name
-		return pg.Drafts.Show(w, r, "certificates", admin.RevokeMany, p)
+		return h.Drafts.Show(w, r, "certificates", admin.RevokeMany, p)
 	}
 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), bulkTime)
@@ -199,7 +199,7 @@ func (pg *Handlers) revokeFound(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	for _, shown := range d.First {
-		if now, err := pg.Inventory.Certificate(ctx, shown.Serial); err == nil && now.Revoked != nil { // the result counts without the list
+		if now, err := h.Inventory.Certificate(ctx, shown.Serial); err == nil && now.Revoked != nil { // the result counts without the list
 			d.Done.Replace = append(d.Done.Replace, newRow(v, now))
 		}
 	}
@@ -230,7 +230,7 @@ func (pg *Handlers) revokeFound(w http.ResponseWriter, r *kit.Request) error {
 
 // askRevocation is POST /console/certificates/revoke/ask. Anyone who may revoke can submit this one kind of request without
 // the general permission to submit requests.
-func (pg *Handlers) askRevocation(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) askRevocation(w http.ResponseWriter, r *kit.Request) error {
 	if r.Fields.Get("action") != admin.RevokeMany {
 		return kit.ErrBadForm
 	}
@@ -244,20 +244,20 @@ func (pg *Handlers) askRevocation(w http.ResponseWriter, r *kit.Request) error {
 		return kit.ErrBadForm
 	}
 
-	if err := pg.RA.CheckRevocationDraft(r.Context(), r.Session.Principal, draft); err != nil {
+	if err := h.RA.CheckRevocationDraft(r.Context(), r.Session.Principal, draft); err != nil {
 		return err
 	}
 
-	a, err := pg.Drafts.Submit(r)
+	a, err := h.Drafts.Submit(r)
 	if err != nil {
 		return err
 	}
 
-	return pg.showRequested(w, r, a)
+	return h.showRequested(w, r, a)
 }
 
 // showRequested says that officers were asked: not everybody who may revoke may look at requests.
-func (pg *Handlers) showRequested(w http.ResponseWriter, r *kit.Request, a *admin.Approval) error {
+func (h *Handlers) showRequested(w http.ResponseWriter, r *kit.Request, a *admin.Approval) error {
 	if r.Session.Principal.MaySome(rbac.ReadApprovals) {
 		return kit.Redirect(w, urls.Approvals.Show(a.ID))
 	}

@@ -74,12 +74,12 @@ type name struct {
 }
 
 // load finds the certificate that the path names, if the user has a permission on it.
-func (pg *Handlers) load(ctx context.Context, r *kit.Request, may rbac.Permission) (*ca.Certificate, error) {
+func (h *Handlers) load(ctx context.Context, r *kit.Request, may rbac.Permission) (*ca.Certificate, error) {
 	serial := r.PathValue("serial")
 	if !urls.IsSerial(serial) {
 		return nil, kit.Failure{Status: http.StatusNotFound, Text: "error.noCertificate"}
 	}
-	found, err := pg.Inventory.Certificate(ctx, (&ca.Certificate{Serial: serial}).HexSerial())
+	found, err := h.Inventory.Certificate(ctx, (&ca.Certificate{Serial: serial}).HexSerial())
 	if err == nil && !r.Session.Principal.May(may, found.Resource()) {
 		return nil, r.Forbidden(may)
 	}
@@ -87,8 +87,8 @@ func (pg *Handlers) load(ctx context.Context, r *kit.Request, may rbac.Permissio
 }
 
 // loadWithDER is load for callers that need the certificate's bytes.
-func (pg *Handlers) loadWithDER(ctx context.Context, r *kit.Request, may rbac.Permission) (*ca.Certificate, error) {
-	found, err := pg.load(ctx, r, may)
+func (h *Handlers) loadWithDER(ctx context.Context, r *kit.Request, may rbac.Permission) (*ca.Certificate, error) {
+	found, err := h.load(ctx, r, may)
 	if err == nil && len(found.DER) == 0 {
 		err = kit.Failure{Status: http.StatusNotFound, Text: "error.noCertificate"}
 	}
@@ -97,13 +97,13 @@ func (pg *Handlers) loadWithDER(ctx context.Context, r *kit.Request, may rbac.Pe
 
 // loadByPEM finds a certificate by its PEM, if the user may revoke it. A certificate that the CA signed can be revoked even if
 // the database has lost it.
-func (pg *Handlers) loadByPEM(ctx context.Context, r *kit.Request, text string) (*ca.Certificate, error) {
+func (h *Handlers) loadByPEM(ctx context.Context, r *kit.Request, text string) (*ca.Certificate, error) {
 	none := kit.Failure{Status: http.StatusNotFound, Text: "error.noCertificate"}
 	if !strings.Contains(text, "-----BEGIN ") {
 		return nil, none
 	}
 
-	found, err := pg.RA.FindByFile(ctx, r.Session.Principal, text)
+	found, err := h.RA.FindByFile(ctx, r.Session.Principal, text)
 	if refusal.Is(err, refusal.Invalid) {
 		return nil, none
 	}
@@ -173,8 +173,8 @@ func reasonText(v *kit.View, r ca.Reason) string {
 }
 
 // certificate is GET /console/certificates/{serial}.
-func (pg *Handlers) certificate(w http.ResponseWriter, r *kit.Request) error {
-	found, err := pg.load(r.Context(), r, rbac.ReadCertificates)
+func (h *Handlers) certificate(w http.ResponseWriter, r *kit.Request) error {
+	found, err := h.load(r.Context(), r, rbac.ReadCertificates)
 	if err != nil {
 		return err
 	}
@@ -184,12 +184,12 @@ func (pg *Handlers) certificate(w http.ResponseWriter, r *kit.Request) error {
 	if err != nil {
 		return err
 	}
-	if d.Grounds, d.Lints, d.Known, err = pg.evidenceRows(r.Context(), v, found); err != nil {
+	if d.Grounds, d.Lints, d.Known, err = h.evidenceRows(r.Context(), v, found); err != nil {
 		return err
 	}
 
-	d.SignedBy = pg.signedBy(r.Context(), v, found.Done)
-	history, err := pg.renewals(r.Context(), v, found)
+	d.SignedBy = h.signedBy(r.Context(), v, found.Done)
+	history, err := h.renewals(r.Context(), v, found)
 	if err != nil {
 		return err
 	}
@@ -201,7 +201,7 @@ func (pg *Handlers) certificate(w http.ResponseWriter, r *kit.Request) error {
 		d.History = history
 	}
 
-	if err := pg.addCare(r.Context(), v, &d, found); err != nil {
+	if err := h.addCare(r.Context(), v, &d, found); err != nil {
 		return err
 	}
 
@@ -220,7 +220,7 @@ func (pg *Handlers) certificate(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	if d.Just == revoke && found.Revoked.Reason == ca.KeyCompromise {
-		if d.Together, err = pg.revokedWithKey(r.Context(), v, d.SPKI); err != nil {
+		if d.Together, err = h.revokedWithKey(r.Context(), v, d.SPKI); err != nil {
 			return err
 		}
 	}

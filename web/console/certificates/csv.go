@@ -12,7 +12,7 @@ import (
 
 // certificatesCSV is GET /console/certificates/certificates.csv: all results of a search. On an error the connection is
 // aborted, so that a partial file does not look complete.
-func (pg *Handlers) certificatesCSV(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) certificatesCSV(w http.ResponseWriter, r *kit.Request) error {
 	now := r.Site.Now()
 	terms, err := certsearch.Parse(strings.TrimSpace(r.URL.Query().Get("q")), now)
 	if err != nil {
@@ -29,7 +29,7 @@ func (pg *Handlers) certificatesCSV(w http.ResponseWriter, r *kit.Request) error
 
 	var t *catalog.CSV
 	for q := (ca.Query{Limit: 500, Terms: terms, At: now, Within: ca.Readable(r.Session.Principal)}); t == nil || q.Before != 0; {
-		page, err := pg.Inventory.Certificates(ctx, q)
+		page, err := h.Inventory.Certificates(ctx, q)
 		if err != nil && t == nil {
 			return err
 		}

@@ -10,8 +10,8 @@ import (
 )
 
 // certificatePEM is GET /console/certificates/{serial}/certificate.pem.
-func (pg *Handlers) certificatePEM(w http.ResponseWriter, r *kit.Request) error {
-	found, err := pg.loadWithDER(r.Context(), r, rbac.ReadCertificates)
+func (h *Handlers) certificatePEM(w http.ResponseWriter, r *kit.Request) error {
+	found, err := h.loadWithDER(r.Context(), r, rbac.ReadCertificates)
 	if err != nil {
 		return err
 	}
@@ -20,8 +20,8 @@ func (pg *Handlers) certificatePEM(w http.ResponseWriter, r *kit.Request) error 
 
 // chainPEM is GET /console/certificates/{serial}/chain.pem: the certificate and what
 // is above it without the root, as servers want it (RFC 8446 §4.4.2).
-func (pg *Handlers) chainPEM(w http.ResponseWriter, r *kit.Request) error {
-	found, err := pg.loadWithDER(r.Context(), r, rbac.ReadCertificates)
+func (h *Handlers) chainPEM(w http.ResponseWriter, r *kit.Request) error {
+	found, err := h.loadWithDER(r.Context(), r, rbac.ReadCertificates)
 	if err != nil {
 		return err
 	}
@@ -30,8 +30,8 @@ func (pg *Handlers) chainPEM(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // certificateDER is GET /console/certificates/{serial}/certificate.cer (RFC 5280 §4.2.1.13).
-func (pg *Handlers) certificateDER(w http.ResponseWriter, r *kit.Request) error {
-	found, err := pg.loadWithDER(r.Context(), r, rbac.ReadCertificates)
+func (h *Handlers) certificateDER(w http.ResponseWriter, r *kit.Request) error {
+	found, err := h.loadWithDER(r.Context(), r, rbac.ReadCertificates)
 	if err != nil {
 		return err
 	}
@@ -40,8 +40,8 @@ func (pg *Handlers) certificateDER(w http.ResponseWriter, r *kit.Request) error 
 
 // certificatePKCS7 is GET /console/certificates/{serial}/certificate.p7c: the same as one
 // file for Windows and Java (RFC 8551 §3.8).
-func (pg *Handlers) certificatePKCS7(w http.ResponseWriter, r *kit.Request) error {
-	found, err := pg.loadWithDER(r.Context(), r, rbac.ReadCertificates)
+func (h *Handlers) certificatePKCS7(w http.ResponseWriter, r *kit.Request) error {
+	found, err := h.loadWithDER(r.Context(), r, rbac.ReadCertificates)
 	if err != nil {
 		return err
 	}

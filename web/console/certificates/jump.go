@@ -12,7 +12,7 @@ import (
 	"chancery/web/console/urls"
 )
 
-func (pg *Handlers) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, err error) {
+func (h *Handlers) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, err error) {
 	verb, object, _ := strings.Cut(q, " ")
 	revokes := strings.EqualFold(verb, "revoke") && object != "" && v.Session.Principal.MaySome(rbac.RevokeCertificates)
 	if revokes {
@@ -24,7 +24,7 @@ func (pg *Handlers) findByName(ctx context.Context, v *kit.View, q string) (out 
 		return nil, nil // not a valid certificate search
 	}
 
-	found, err := ca.FillPage(ctx, pg.Inventory.Certificates,
+	found, err := ca.FillPage(ctx, h.Inventory.Certificates,
 		ca.Query{Limit: kit.MaxHits + 1, Terms: terms, At: v.Now, Within: ca.Readable(v.Session.Principal)})
 	var bad *certsearch.Error
 	if errors.As(err, &bad) {

@@ -127,7 +127,7 @@ type expiryRow struct {
 }
 
 // list is GET /console/certificates: keyset pages.
-func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 	q := strings.TrimSpace(r.URL.Query().Get("q"))
 	d := certificatesData{Query: kit.Sanitize(q, certsearch.MaxLength)}
 	if b := r.URL.Query().Get("before"); b != "" {
@@ -142,7 +142,7 @@ func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 	var found ca.Page
 	terms, err := certsearch.Parse(q, v.Now)
 	if err == nil {
-		found, err = pg.findSorted(r, v, &d,
+		found, err = h.findSorted(r, v, &d,
 			ca.Query{Before: d.Before, Limit: kit.PerPage, Terms: terms, At: v.Now, Within: ca.Readable(r.Session.Principal)})
 	}
 
@@ -154,23 +154,23 @@ func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	d.Rows, d.Next = Rows(v, found.Certificates), found.Next
-	if err := pg.chooseColumns(r.Context(), v, &d, terms, found.Certificates); err != nil {
+	if err := h.chooseColumns(r.Context(), v, &d, terms, found.Certificates); err != nil {
 		return err
 	}
 
 	block := ""
 	if r.Partial {
 		block = "results"
-	} else if d.Views, d.Name, err = pg.savedViews(r.Context(), v, q); err != nil {
+	} else if d.Views, d.Name, err = h.savedViews(r.Context(), v, q); err != nil {
 		return err
 	} else if q == "" && d.Before == 0 {
-		if d.Ends, err = pg.expiryRows(r.Context(), v); err != nil {
+		if d.Ends, err = h.expiryRows(r.Context(), v); err != nil {
 			return err
 		}
 	}
 
 	if len(d.Rows) == 0 && d.Bad == "" {
-		if lost, err := pg.loadByPEM(r.Context(), r, q); err == nil && lost.Revoked == nil {
+		if lost, err := h.loadByPEM(r.Context(), r, q); err == nil && lost.Revoked == nil {
 			d.Lost = lost.Serial
 		}
 	}
@@ -195,10 +195,10 @@ func SearchError(v *kit.View, e *certsearch.Error) string {
 }
 
 // expiryRows counts the certificates visible to the user that expire in the coming weeks.
-func (pg *Handlers) expiryRows(ctx context.Context, v *kit.View) (out []expiryRow, err error) {
+func (h *Handlers) expiryRows(ctx context.Context, v *kit.View) (out []expiryRow, err error) {
 	const week = 7 * 24 * time.Hour
 	today := v.Now.UTC().Truncate(24 * time.Hour)
-	counts, err := pg.Inventory.Expiry(ctx, today, today.Add(expiryWeeks*week), ca.Readable(v.Session.Principal))
+	counts, err := h.Inventory.Expiry(ctx, today, today.Add(expiryWeeks*week), ca.Readable(v.Session.Principal))
 	if err != nil {
 		return nil, err
 	}

@@ -64,7 +64,7 @@ type markData struct {
 }
 
 // markPage is GET /console/certificates/dismiss and owner.
-func (pg *Handlers) markPage(m mark) kit.Handler {
+func (h *Handlers) markPage(m mark) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
 		v := r.View("certificates", m.name+".title", nil)
 		d := markData{Act: m.name, Query: r.URL.Query().Get("q"), At: v.Now.UnixMilli()}
@@ -74,7 +74,7 @@ func (pg *Handlers) markPage(m mark) kit.Handler {
 		}
 		q.Limit = kit.PerPage
 
-		page, err := pg.Inventory.Certificates(r.Context(), q)
+		page, err := h.Inventory.Certificates(r.Context(), q)
 		if err != nil {
 			return searchFailure(v, err)
 		}
@@ -86,7 +86,7 @@ func (pg *Handlers) markPage(m mark) kit.Handler {
 
 // applyMark is POST of the same paths. It searches as of the time of the page, so that what has expired since is not dismissed
 // unseen. It writes in small batches, between which issuance continues.
-func (pg *Handlers) applyMark(m mark) kit.Handler {
+func (h *Handlers) applyMark(m mark) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
 		ctx, cancel := r.DetachSlow(w)
 		defer cancel()
@@ -109,7 +109,7 @@ func (pg *Handlers) applyMark(m mark) kit.Handler {
 		}
 
 		var batch []audit.RowChange
-		err = pg.eachResult(ctx, v, q, func(c *ca.Certificate) (_ bool, err error) {
+		err = h.eachResult(ctx, v, q, func(c *ca.Certificate) (_ bool, err error) {
 			switch {
 			case !m.allows(v, c):
 			case m == dismissal:
@@ -121,13 +121,13 @@ func (pg *Handlers) applyMark(m mark) kit.Handler {
 			}
 
 			if len(batch) == 200 {
-				err, batch = pg.Catalog.Write(ctx, batch...), nil
+				err, batch = h.Catalog.Write(ctx, batch...), nil
 			}
 
 			return true, err
 		})
 		if err == nil && len(batch) > 0 {
-			err = pg.Catalog.Write(ctx, batch...)
+			err = h.Catalog.Write(ctx, batch...)
 		}
 		if err != nil {
 			return err
@@ -142,8 +142,8 @@ func (pg *Handlers) applyMark(m mark) kit.Handler {
 }
 
 // saveNote is POST /console/certificates/{serial}/note.
-func (pg *Handlers) saveNote(w http.ResponseWriter, r *kit.Request) error {
-	c, err := pg.load(r.Context(), r, ownership.permission)
+func (h *Handlers) saveNote(w http.ResponseWriter, r *kit.Request) error {
+	c, err := h.load(r.Context(), r, ownership.permission)
 	if err != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ func (pg *Handlers) saveNote(w http.ResponseWriter, r *kit.Request) error {
 	if !note.Valid() {
 		return errBadNote
 	}
-	if err := pg.Catalog.Write(r.Context(), putNote(r, c, note)); err != nil {
+	if err := h.Catalog.Write(r.Context(), putNote(r, c, note)); err != nil {
 		return err
 	}
 
@@ -161,8 +161,8 @@ func (pg *Handlers) saveNote(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // dismissOne is POST /console/certificates/{serial}/dismiss.
-func (pg *Handlers) dismissOne(w http.ResponseWriter, r *kit.Request) error {
-	c, err := pg.load(r.Context(), r, dismissal.permission)
+func (h *Handlers) dismissOne(w http.ResponseWriter, r *kit.Request) error {
+	c, err := h.load(r.Context(), r, dismissal.permission)
 	if err != nil {
 		return err
 	}
@@ -171,7 +171,7 @@ func (pg *Handlers) dismissOne(w http.ResponseWriter, r *kit.Request) error {
 	if r.Fields.Get("undo") == "" {
 		change.Author = author(r)
 	}
-	if err := pg.Catalog.Write(r.Context(), change); err != nil {
+	if err := h.Catalog.Write(r.Context(), change); err != nil {
 		return err
 	}
 
@@ -191,18 +191,18 @@ type careData struct {
 	Itself, OfKey        string // searches
 }
 
-func (pg *Handlers) addCare(ctx context.Context, v *kit.View, d *certificateData, c *ca.Certificate) error {
-	notes, err := pg.Catalog.Notes(ctx, ca.Readable(v.Session.Principal), c)
+func (h *Handlers) addCare(ctx context.Context, v *kit.View, d *certificateData, c *ca.Certificate) error {
+	notes, err := h.Catalog.Notes(ctx, ca.Readable(v.Session.Principal), c)
 	if err != nil {
 		return err
 	}
 
-	dismissed, err := pg.Catalog.Storage.Dismissal(ctx, c.Done)
+	dismissed, err := h.Catalog.Storage.Dismissal(ctx, c.Done)
 	if err != nil {
 		return err
 	}
 
-	unsaved, err := pg.Catalog.UnsavedKeys(ctx, v.Session.Principal.Requester(), v.Now)
+	unsaved, err := h.Catalog.UnsavedKeys(ctx, v.Session.Principal.Requester(), v.Now)
 	if err != nil {
 		return err
 	}
@@ -222,7 +222,7 @@ func (pg *Handlers) addCare(ctx context.Context, v *kit.View, d *certificateData
 		return nil
 	}
 
-	others, err := pg.Inventory.SameKey(ctx, c)
+	others, err := h.Inventory.SameKey(ctx, c)
 	d.Exposed = len(others)
 	return err
 }

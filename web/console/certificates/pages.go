@@ -26,67 +26,67 @@ type Handlers struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Handlers) Table() kit.Table {
+func (h *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: Bundle,
 		Routes: []kit.Route{
-			{Path: "/console/certificates", Permission: rbac.ReadCertificates, Get: pg.list},
-			{Path: "/console/certificates/count", Permission: rbac.ReadCertificates, Polled: true, Get: pg.count},
-			{Path: "/console/certificates/selected", Permission: rbac.ReadCertificates, NoReturn: true, Get: pg.selected},
-			{Path: "/console/certificates/export", Permission: rbac.ReadCertificates, NoReturn: true, Get: pg.exportEvidence},
+			{Path: "/console/certificates", Permission: rbac.ReadCertificates, Get: h.list},
+			{Path: "/console/certificates/count", Permission: rbac.ReadCertificates, Polled: true, Get: h.count},
+			{Path: "/console/certificates/selected", Permission: rbac.ReadCertificates, NoReturn: true, Get: h.selected},
+			{Path: "/console/certificates/export", Permission: rbac.ReadCertificates, NoReturn: true, Get: h.exportEvidence},
 			{
 				Path: "/console/certificates/dismiss", Permission: dismissal.permission, NoReturn: true,
-				Get: pg.markPage(dismissal), Post: pg.applyMark(dismissal), Fields: []string{"q", "at"},
+				Get: h.markPage(dismissal), Post: h.applyMark(dismissal), Fields: []string{"q", "at"},
 			},
 			{
 				Path: "/console/certificates/owner", Permission: ownership.permission, NoReturn: true,
-				Get: pg.markPage(ownership), Post: pg.applyMark(ownership), Fields: []string{"q", "at", "owner"},
+				Get: h.markPage(ownership), Post: h.applyMark(ownership), Fields: []string{"q", "at", "owner"},
 			},
 			{
 				Path: "/console/certificates/{serial}/note", Permission: ownership.permission,
-				Post: pg.saveNote, MaxForm: kit.LongForm, Fields: []string{"owner", "notes"},
+				Post: h.saveNote, MaxForm: kit.LongForm, Fields: []string{"owner", "notes"},
 			},
 			{
 				Path:       "/console/certificates/{serial}/dismiss",
 				Permission: dismissal.permission,
-				Post:       pg.dismissOne,
+				Post:       h.dismissOne,
 				Fields:     []string{"undo"},
 			},
-			{Path: "/console/certificates/{serial}", Permission: rbac.ReadCertificates, Get: pg.certificate},
+			{Path: "/console/certificates/{serial}", Permission: rbac.ReadCertificates, Get: h.certificate},
 			{
 				Path: "/console/certificates/{serial}/revoke", Permission: rbac.RevokeCertificates, StepUp: true, Overlay: kit.Dialog,
-				Get: pg.changePage(revoke), Post: pg.applyChange(revoke),
+				Get: h.changePage(revoke), Post: h.applyChange(revoke),
 				Fields: []string{"serial", "digest", "reason", "certificate", "only", "since", "comment"},
 			},
 			{
 				Path: "/console/certificates/{serial}/date", Permission: rbac.RevokeCertificates, StepUp: true, Overlay: kit.Dialog,
-				Get: pg.changePage(date), Post: pg.applyChange(date), Fields: []string{"serial", "digest", "since", "comment"},
+				Get: h.changePage(date), Post: h.applyChange(date), Fields: []string{"serial", "digest", "since", "comment"},
 			},
 			{
 				Path: "/console/certificates/{serial}/hold", Permission: rbac.RevokeCertificates, StepUp: true, Overlay: kit.Dialog,
-				Get: pg.changePage(hold), Post: pg.applyChange(hold), Fields: []string{"serial", "digest", "only", "comment"},
+				Get: h.changePage(hold), Post: h.applyChange(hold), Fields: []string{"serial", "digest", "only", "comment"},
 			},
 			{
 				Path: "/console/certificates/{serial}/release", Permission: rbac.RevokeCertificates, StepUp: true, Overlay: kit.Dialog,
-				Get: pg.changePage(release), Post: pg.applyChange(release),
+				Get: h.changePage(release), Post: h.applyChange(release),
 				Fields: []string{"serial", "digest", "comment"},
 			},
-			{Path: "/console/certificates/{serial}/certificate.pem", Permission: rbac.ReadCertificates, Get: pg.certificatePEM},
-			{Path: "/console/certificates/{serial}/chain.pem", Permission: rbac.ReadCertificates, Get: pg.chainPEM},
-			{Path: "/console/certificates/{serial}/certificate.cer", Permission: rbac.ReadCertificates, Get: pg.certificateDER},
-			{Path: "/console/certificates/{serial}/certificate.p7c", Permission: rbac.ReadCertificates, Get: pg.certificatePKCS7},
-			{Path: "/console/certificates/certificates.csv", Permission: rbac.ReadCertificates, Get: pg.certificatesCSV},
+			{Path: "/console/certificates/{serial}/certificate.pem", Permission: rbac.ReadCertificates, Get: h.certificatePEM},
+			{Path: "/console/certificates/{serial}/chain.pem", Permission: rbac.ReadCertificates, Get: h.chainPEM},
+			{Path: "/console/certificates/{serial}/certificate.cer", Permission: rbac.ReadCertificates, Get: h.certificateDER},
+			{Path: "/console/certificates/{serial}/certificate.p7c", Permission: rbac.ReadCertificates, Get: h.certificatePKCS7},
+			{Path: "/console/certificates/certificates.csv", Permission: rbac.ReadCertificates, Get: h.certificatesCSV},
 			{
 				Path: "/console/certificates/views", Permission: rbac.ReadCertificates,
-				Post: pg.saveView, Fields: []string{"name", "q", "forget"},
+				Post: h.saveView, Fields: []string{"name", "q", "forget"},
 			},
 			{
 				Path: "/console/certificates/revoke", Permission: rbac.RevokeCertificates, Keeps: urls.KeepSearch, StepUp: true,
-				Get: pg.revokeFoundPage, Post: pg.revokeFound, Fields: []string{"q", "shown", "reason", "why", "only", "comment"},
+				Get: h.revokeFoundPage, Post: h.revokeFound, Fields: []string{"q", "shown", "reason", "why", "only", "comment"},
 			},
 			{
 				Path: "/console/certificates/revoke/ask", Permission: rbac.RevokeCertificates,
-				Post: pg.askRevocation, MaxForm: kit.LongForm, Fields: approvals.SubmitFields,
+				Post: h.askRevocation, MaxForm: kit.LongForm, Fields: approvals.SubmitFields,
 			},
 		},
 		Unlisted: []kit.MenuItem{
@@ -99,6 +99,6 @@ func (pg *Handlers) Table() kit.Table {
 			Page: "certificates", Text: "nav.certificates", Icon: "certificate", Shortcut: "c",
 			AnyOf: []rbac.Permission{rbac.ReadCertificates}, To: urls.Certificates.List(),
 		}},
-		FindByName: pg.findByName,
+		FindByName: h.findByName,
 	}
 }

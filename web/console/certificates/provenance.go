@@ -45,10 +45,10 @@ type evidenceRow struct {
 }
 
 // evidenceRows returns the evidence for an issuance and the lint notices. known is false if nothing was recorded.
-func (pg *Handlers) evidenceRows(
+func (h *Handlers) evidenceRows(
 	ctx context.Context, v *kit.View, found *ca.Certificate,
 ) (why []evidenceRow, lints []kit.Untrusted, known bool, err error) {
-	facts, err := pg.Inventory.Evidence(ctx, found)
+	facts, err := h.Inventory.Evidence(ctx, found)
 	if errors.Is(err, audit.ErrNotFound) {
 		return nil, nil, false, nil
 	}
@@ -82,12 +82,12 @@ func (pg *Handlers) evidenceRows(
 }
 
 // signedBy says which HSMs signed, as the closing entry has it; "" if that cannot be said.
-func (pg *Handlers) signedBy(ctx context.Context, v *kit.View, done uint64) (out kit.Untrusted) {
+func (h *Handlers) signedBy(ctx context.Context, v *kit.View, done uint64) (out kit.Untrusted) {
 	if !v.MayOn(rbac.ReadAuditLog, rbac.Resource{}) {
 		return ""
 	}
 
-	err := pg.Entries.Leaves(ctx, done, done+1, func(_ uint64, leaf []byte) error {
+	err := h.Entries.Leaves(ctx, done, done+1, func(_ uint64, leaf []byte) error {
 		if l, err := audit.DecodeLeaf(leaf); err == nil {
 			if tries, ok := l.Get(audit.TagAttempts); ok {
 				out = kit.Untrusted(auditlog.AttemptsText(tries))
@@ -106,12 +106,12 @@ func (pg *Handlers) signedBy(ctx context.Context, v *kit.View, done uint64) (out
 const chainSteps = 4
 
 // renewals are the certificates with the same names and profile around one, oldest first.
-func (pg *Handlers) renewals(ctx context.Context, v *kit.View, found *ca.Certificate) ([]Row, error) {
+func (h *Handlers) renewals(ctx context.Context, v *kit.View, found *ca.Certificate) ([]Row, error) {
 	out := []Row{newRow(v, found)}
 	for _, back := range []bool{true, false} {
 		at := found
 		for range chainSteps {
-			near, err := pg.Inventory.Renewal(ctx, at)
+			near, err := h.Inventory.Renewal(ctx, at)
 			if err != nil {
 				return nil, err
 			}
@@ -124,7 +124,7 @@ func (pg *Handlers) renewals(ctx context.Context, v *kit.View, found *ca.Certifi
 			if serial == "" {
 				break
 			}
-			if at, err = pg.Inventory.Certificate(ctx, serial); err != nil {
+			if at, err = h.Inventory.Certificate(ctx, serial); err != nil {
 				return nil, err
 			}
 

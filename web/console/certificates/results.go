@@ -20,19 +20,19 @@ import (
 const newestFirst = "newest"
 
 // findSorted finds a page in the order that the URL asks for, or else in the order that suits the search.
-func (pg *Handlers) findSorted(r *kit.Request, v *kit.View, d *certificatesData, q ca.Query) (page ca.Page, err error) {
+func (h *Handlers) findSorted(r *kit.Request, v *kit.View, d *certificatesData, q ca.Query) (page ca.Page, err error) {
 	order := catalog.Order(r.URL.Query().Get("sort"))
 	if order == "" && q.Before == 0 { // a link to a later page names its order, unless that is newest first
 		order = catalog.NaturalOrder(q.Terms)
 	}
 	if slices.Contains(catalog.Orders, order) {
-		page, err = pg.Catalog.Sorted(r.Context(), q, order)
+		page, err = h.Catalog.Sorted(r.Context(), q, order)
 		d.Sort, d.Unsorted = string(order), errors.Is(err, catalog.ErrTooMany)
 	}
 	// An empty result is checked the usual way too, which names an unknown issuer and sees certificates of the last second.
 	if d.Sort == "" || d.Unsorted || err == nil && len(page.Certificates) == 0 && page.Next == 0 && q.Before == 0 {
 		d.Sort = ""
-		page, err = pg.Inventory.Certificates(r.Context(), q)
+		page, err = h.Inventory.Certificates(r.Context(), q)
 	}
 
 	for _, o := range append([]catalog.Order{newestFirst}, catalog.Orders...) {
@@ -47,10 +47,10 @@ func (pg *Handlers) findSorted(r *kit.Request, v *kit.View, d *certificatesData,
 type columns struct{ Revocation, Renewed, Owner, Issuer, Profile, Requester bool }
 
 // chooseColumns shows what helps with this search, and leaves out what it already says.
-func (pg *Handlers) chooseColumns(
+func (h *Handlers) chooseColumns(
 	ctx context.Context, v *kit.View, d *certificatesData, terms []certsearch.Term, found []*ca.Certificate,
 ) error {
-	notes, err := pg.Catalog.Notes(ctx, ca.Readable(v.Session.Principal), found...)
+	notes, err := h.Catalog.Notes(ctx, ca.Readable(v.Session.Principal), found...)
 	if err != nil {
 		return err
 	}
@@ -91,9 +91,9 @@ func searchFailure(v *kit.View, err error) error {
 }
 
 // eachResult visits what a search finds until visit returns false.
-func (pg *Handlers) eachResult(ctx context.Context, v *kit.View, q ca.Query, visit func(*ca.Certificate) (bool, error)) error {
+func (h *Handlers) eachResult(ctx context.Context, v *kit.View, q ca.Query, visit func(*ca.Certificate) (bool, error)) error {
 	for {
-		page, err := pg.Inventory.Certificates(ctx, q)
+		page, err := h.Inventory.Certificates(ctx, q)
 		if err != nil {
 			return searchFailure(v, err)
 		}
@@ -111,13 +111,13 @@ func (pg *Handlers) eachResult(ctx context.Context, v *kit.View, q ca.Query, vis
 }
 
 // count is GET /console/certificates/count. A list of several pages asks for it once it is shown.
-func (pg *Handlers) count(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) count(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("certificates", "certificates.title", nil)
 	q, err := readableQuery(v, r.URL.Query().Get("q"))
 	if err != nil {
 		return err
 	}
-	n, err := pg.Catalog.Storage.Count(r.Context(), q)
+	n, err := h.Catalog.Storage.Count(r.Context(), q)
 	if err != nil {
 		return err
 	}
@@ -136,7 +136,7 @@ func CountText(n catalog.Count) string {
 func serialSearch(serials ...string) string { return "serial:0x" + strings.Join(serials, ",") }
 
 // selected is GET /console/certificates/selected: it leads to an operation on the ticked certificates, or without ticks on all results.
-func (pg *Handlers) selected(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) selected(w http.ResponseWriter, r *kit.Request) error {
 	form := r.URL.Query()
 	q, serials := form.Get("q"), form["serial"]
 	if len(serials) > kit.PerPage || slices.ContainsFunc(serials, func(s string) bool { return !urls.IsSerial(s) }) {
@@ -154,7 +154,7 @@ func (pg *Handlers) selected(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // exportEvidence is GET /console/certificates/export: why each result of a search was issued, one fact a row.
-func (pg *Handlers) exportEvidence(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) exportEvidence(w http.ResponseWriter, r *kit.Request) error {
 	v, text := r.View("certificates", "certificate.grounds", nil), r.URL.Query().Get("q")
 	q, err := readableQuery(v, text)
 	if err != nil {
@@ -165,8 +165,8 @@ func (pg *Handlers) exportEvidence(w http.ResponseWriter, r *kit.Request) error 
 		URL:  urls.Certificates.Evidence(text),
 		File: "evidence", Filter: []string{"search", text}, Columns: []string{"col.serial", "col.name", "evidence.fact", "col.what"},
 		Rows: func(ctx context.Context, add func(...string) bool) error {
-			return pg.eachResult(ctx, v, q, func(c *ca.Certificate) (bool, error) {
-				facts, err := pg.evidenceFacts(ctx, v, c)
+			return h.eachResult(ctx, v, q, func(c *ca.Certificate) (bool, error) {
+				facts, err := h.evidenceFacts(ctx, v, c)
 				name := string(newRow(v, c).Name)
 				for _, f := range facts {
 					if !add(c.Serial, name, f.Name, string(f.Value)) {
@@ -179,7 +179,7 @@ func (pg *Handlers) exportEvidence(w http.ResponseWriter, r *kit.Request) error 
 	})
 }
 
-func (pg *Handlers) evidenceFacts(ctx context.Context, v *kit.View, c *ca.Certificate) ([]kit.Row, error) {
+func (h *Handlers) evidenceFacts(ctx context.Context, v *kit.View, c *ca.Certificate) ([]kit.Row, error) {
 	var e kit.Explanation
 	if c.Predecessor {
 		v.AddRows(&e, "certificate.grounds", v.Lang.Text("certificate.foreign"))
@@ -188,7 +188,7 @@ func (pg *Handlers) evidenceFacts(ctx context.Context, v *kit.View, c *ca.Certif
 	v.AddRows(&e, "col.requester", c.Requester, "certificate.issuer", c.Issuer, "certificate.notBefore", v.Timestamp(c.NotBefore).Signed,
 		"certificate.notAfter", v.Timestamp(c.NotAfter).Signed, "certificate.entry", fmt.Sprint(c.Done))
 
-	grounds, lints, _, err := pg.evidenceRows(ctx, v, c)
+	grounds, lints, _, err := h.evidenceRows(ctx, v, c)
 	for _, g := range grounds {
 		e.Rows = append(e.Rows, kit.Row{Name: g.Name, Value: kit.Verbatim(g.Value)})
 	}

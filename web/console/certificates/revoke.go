@@ -90,23 +90,23 @@ var allowedReasons = []ca.Reason{
 
 // changePage is GET /console/certificates/{serial}/revoke, hold and release: it changes nothing,
 // but shows what would be changed.
-func (pg *Handlers) changePage(x change) kit.Handler {
+func (h *Handlers) changePage(x change) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
-		found, err := pg.loadForChange(r.Context(), r, x, r.URL.Query().Get("q"))
+		found, err := h.loadForChange(r.Context(), r, x, r.URL.Query().Get("q"))
 		if err != nil {
 			return err
 		}
-		return pg.showChange(w, r, http.StatusOK, x, found, changeForm{})
+		return h.showChange(w, r, http.StatusOK, x, found, changeForm{})
 	}
 }
 
 // loadForChange finds the certificate that the path names, or the pasted one if the database has lost it.
-func (pg *Handlers) loadForChange(ctx context.Context, r *kit.Request, x change, text string) (*ca.Certificate, error) {
-	found, err := pg.loadWithDER(ctx, r, rbac.RevokeCertificates)
+func (h *Handlers) loadForChange(ctx context.Context, r *kit.Request, x change, text string) (*ca.Certificate, error) {
+	found, err := h.loadWithDER(ctx, r, rbac.RevokeCertificates)
 	if err == nil || x != revoke || text == "" {
 		return found, err
 	}
-	if found, err = pg.loadByPEM(ctx, r, text); err == nil && found.Serial != r.PathValue("serial") {
+	if found, err = h.loadByPEM(ctx, r, text); err == nil && found.Serial != r.PathValue("serial") {
 		return nil, kit.Failure{Status: http.StatusConflict, Text: "error.notShown"}
 	}
 	return found, err
@@ -119,9 +119,9 @@ func (d certificateData) WithChain() int { return len(d.RenewalChain) + 1 }
 func (d certificateData) WithSameKey() int { return d.WithChain() + len(d.SameKey) }
 
 // addCoverage lists what a revocation or a hold of the certificate would cover.
-func (pg *Handlers) addCoverage(r *kit.Request, v *kit.View, d *certificateData, found *ca.Certificate) error {
+func (h *Handlers) addCoverage(r *kit.Request, v *kit.View, d *certificateData, found *ca.Certificate) error {
 	cover := func(reason ca.Reason) (ra.Coverage, error) {
-		return pg.RA.Cover(r.Context(), r.Session.Principal, []*ca.Certificate{found}, ra.Revocation{Reason: reason})
+		return h.RA.Cover(r.Context(), r.Session.Principal, []*ca.Certificate{found}, ra.Revocation{Reason: reason})
 	}
 
 	if d.Change == hold {
@@ -149,12 +149,12 @@ func (pg *Handlers) addCoverage(r *kit.Request, v *kit.View, d *certificateData,
 }
 
 // revokedWithKey lists the revoked certificates of a key that would still be valid, if there are several.
-func (pg *Handlers) revokedWithKey(ctx context.Context, v *kit.View, spki string) ([]Row, error) {
+func (h *Handlers) revokedWithKey(ctx context.Context, v *kit.View, spki string) ([]Row, error) {
 	q, err := readableQuery(v, "key:"+spki+" state:revoked")
 	if err != nil {
 		return nil, err
 	}
-	page, err := ca.FillPage(ctx, pg.Inventory.Certificates, q)
+	page, err := ca.FillPage(ctx, h.Inventory.Certificates, q)
 	if err != nil {
 		return nil, err
 	}
@@ -167,7 +167,7 @@ func (pg *Handlers) revokedWithKey(ctx context.Context, v *kit.View, spki string
 	return Rows(v, found), nil
 }
 
-func (pg *Handlers) showChange(w http.ResponseWriter, r *kit.Request, status int, x change, found *ca.Certificate, form changeForm) error {
+func (h *Handlers) showChange(w http.ResponseWriter, r *kit.Request, status int, x change, found *ca.Certificate, form changeForm) error {
 	if x == revoke && x.isApplied(found) {
 		return redirectToRevoked(w, found, 0)
 	}
@@ -193,12 +193,12 @@ func (pg *Handlers) showChange(w http.ResponseWriter, r *kit.Request, status int
 	}
 
 	if x != release {
-		if err := pg.addCoverage(r, v, &d, found); err != nil {
+		if err := h.addCoverage(r, v, &d, found); err != nil {
 			return err
 		}
 	}
 	if d.Datable && (x == revoke || x == date) {
-		d.Versions = pg.otherVersions(r, v, found)
+		d.Versions = h.otherVersions(r, v, found)
 	}
 
 	v.Data = d
@@ -215,13 +215,13 @@ type versionRow struct {
 
 // otherVersions lists the other versions of a certificate's key that have signed, for a user who may read the audit log. A failure is only
 // logged, since it must not keep a stolen key valid.
-func (pg *Handlers) otherVersions(r *kit.Request, v *kit.View, of *ca.Certificate) (rows []versionRow) {
+func (h *Handlers) otherVersions(r *kit.Request, v *kit.View, of *ca.Certificate) (rows []versionRow) {
 	cert, err := certfile.Parse(of.DER)
 	if err != nil {
 		return nil
 	}
 
-	others, err := pg.RA.OtherVersions(r.Context(), r.Session.Principal, ca.KeyOf(cert))
+	others, err := h.RA.OtherVersions(r.Context(), r.Session.Principal, ca.KeyOf(cert))
 	if err != nil {
 		r.Site.Log.Warn("the other versions of a key cannot be listed", "id", r.ID, "serial", of.Serial, "err", err)
 	}
@@ -237,12 +237,12 @@ func (pg *Handlers) otherVersions(r *kit.Request, v *kit.View, of *ca.Certificat
 // applyChange is POST of the same paths. The form says which certificate the user saw, by serial and by digest; both must be the
 // certificate that the path names, so that a page cannot show one certificate and revoke another. Once begun, it continues when the browser
 // disconnects.
-func (pg *Handlers) applyChange(x change) kit.Handler {
+func (h *Handlers) applyChange(x change) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
 		ctx, cancel := r.Detach()
 		defer cancel()
 
-		found, err := pg.loadForChange(ctx, r, x, r.Fields.Get("certificate"))
+		found, err := h.loadForChange(ctx, r, x, r.Fields.Get("certificate"))
 		if err != nil {
 			return err
 		}
@@ -262,15 +262,15 @@ func (pg *Handlers) applyChange(x change) kit.Handler {
 
 		why, form := readChange(r, x, found)
 		if form.NoReason || form.BadSince {
-			return pg.showChange(w, r, http.StatusUnprocessableEntity, x, found, form)
+			return h.showChange(w, r, http.StatusUnprocessableEntity, x, found, form)
 		}
 
 		var revoked ra.Revoked
 		comment := r.Fields.Get("comment")
 		if x == release {
-			_, err = pg.RA.Release(ctx, r.Caller(), found, comment)
+			_, err = h.RA.Release(ctx, r.Caller(), found, comment)
 		} else {
-			revoked, err = pg.RA.Revoke(ctx, r.Caller(), found,
+			revoked, err = h.RA.Revoke(ctx, r.Caller(), found,
 				ra.Revocation{Reason: why.Reason, Comment: comment, Since: why.Since, Only: form.Only})
 		}
 

@@ -55,12 +55,12 @@ var shippedViews = []struct{ text, query string }{
 }
 
 // savedViews lists the built-in searches and the user's own. name is the name of the user's search for q, if such a search exists.
-func (pg *Handlers) savedViews(ctx context.Context, v *kit.View, q string) (out []viewLink, name string, err error) {
+func (h *Handlers) savedViews(ctx context.Context, v *kit.View, q string) (out []viewLink, name string, err error) {
 	for _, s := range shippedViews {
 		out = append(out, viewLink{kit.Untrusted(v.Lang.Text(s.text)), s.query, s.query == q})
 	}
 
-	own, err := pg.SavedViews.Views(ctx, v.Session.Kind, v.Session.Subject)
+	own, err := h.SavedViews.Views(ctx, v.Session.Kind, v.Session.Subject)
 	for _, s := range own {
 		if s.Query == q {
 			name = s.Name
@@ -78,7 +78,7 @@ const (
 )
 
 // saveView is POST /console/certificates/views: it saves or deletes a named search.
-func (pg *Handlers) saveView(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) saveView(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
@@ -98,7 +98,7 @@ func (pg *Handlers) saveView(w http.ResponseWriter, r *kit.Request) error {
 		change = sessions.DropView{Kind: r.Session.Kind, Subject: r.Session.Subject, Name: name}
 	}
 
-	err = pg.SavedViews.Write(ctx, change)
+	err = h.SavedViews.Write(ctx, change)
 	if errors.Is(err, audit.ErrConflict) {
 		return kit.Failure{Status: http.StatusConflict, Text: "error.views"}
 	}

@@ -25,8 +25,8 @@ type arrivalData struct {
 func (d arrivalData) Open() bool { return d.Progress != connect.Arrived }
 
 // describeArrival returns nil if there is nothing to say.
-func (pg *Handlers) describeArrival(ctx context.Context, v *kit.View, id string, c setup.Connection) (*arrivalData, error) {
-	found, err := pg.Connections.Arrival(ctx, c)
+func (h *Handlers) describeArrival(ctx context.Context, v *kit.View, id string, c setup.Connection) (*arrivalData, error) {
+	found, err := h.Connections.Arrival(ctx, c)
 	if err != nil || found == nil {
 		return nil, err
 	}
@@ -39,18 +39,18 @@ func (pg *Handlers) describeArrival(ctx context.Context, v *kit.View, id string,
 }
 
 // arrival is GET /console/connect/{id}/arrival: the part that waits for the first request.
-func (pg *Handlers) arrival(w http.ResponseWriter, r *kit.Request) error {
-	a, err := pg.Approvals.Show(r.Context(), r.PathValue("id"))
+func (h *Handlers) arrival(w http.ResponseWriter, r *kit.Request) error {
+	a, err := h.Approvals.Show(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
 	}
-	c, err := setup.Read(pg.Features.Templates(), a, r.Session.Principal.Requester())
+	c, err := setup.Read(h.Features.Templates(), a, r.Session.Principal.Requester())
 	if err != nil || !r.Partial {
 		return kit.RedirectPage(w, r, urls.Connect.Show(a.ID))
 	}
 
 	v := r.View("connect", "nav.connect", nil)
-	d, err := pg.describeArrival(r.Context(), v, a.ID, c)
+	d, err := h.describeArrival(r.Context(), v, a.ID, c)
 	if err != nil {
 		return err
 	}

@@ -33,17 +33,17 @@ var stateTones = map[setup.State]string{setup.Connected: "ok", setup.Expired: "w
 const lastUseTime = 2 * time.Second
 
 // connections lists the pending connections and those that were made, newest first. A connection replaces earlier ones of its name.
-func (pg *Handlers) connections(ctx context.Context, v *kit.View) (rows []connectionRow, _ error) {
-	requests, err := pg.Approvals.List(ctx, admin.Pending)
+func (h *Handlers) connections(ctx context.Context, v *kit.View) (rows []connectionRow, _ error) {
+	requests, err := h.Approvals.List(ctx, admin.Pending)
 	if err != nil {
 		return nil, err
 	}
-	done, err := pg.RequestIndex.ProposalsDone(ctx, admin.ConnectProgram)
+	done, err := h.RequestIndex.ProposalsDone(ctx, admin.ConnectProgram)
 	if err != nil {
 		return nil, err
 	}
 	for _, id := range done {
-		a, err := pg.Approvals.Show(ctx, id)
+		a, err := h.Approvals.Show(ctx, id)
 		if err != nil {
 			return nil, err
 		}
@@ -53,15 +53,15 @@ func (pg *Handlers) connections(ctx context.Context, v *kit.View) (rows []connec
 	searchEnds := time.Now().Add(lastUseTime)
 	seen := map[string]bool{}
 	for _, a := range requests {
-		c, err := setup.ConnectionOf(pg.Features.Templates(), a)
-		identity := strings.Join([]string{string(a.State), string(pg.formUse(c.Use)), c.Name, c.Namespace}, "/")
+		c, err := setup.ConnectionOf(h.Features.Templates(), a)
+		identity := strings.Join([]string{string(a.State), string(h.formUse(c.Use)), c.Name, c.Namespace}, "/")
 		if err != nil || seen[identity] || !v.Session.Principal.MayReview(a) {
 			continue
 		}
 		seen[identity] = true
 
 		row := connectionRow{
-			ID: a.ID, Use: string(pg.formUse(c.Use)), Name: nameOf(c), Scope: scopeOf(v, c), State: v.Badge("warn", "connection.pending"),
+			ID: a.ID, Use: string(h.formUse(c.Use)), Name: nameOf(c), Scope: scopeOf(v, c), State: v.Badge("warn", "connection.pending"),
 		}
 		if approvals.HeldUp(v, a) {
 			row.State = v.Badge("warn", "proposal.heldUp")
@@ -69,7 +69,7 @@ func (pg *Handlers) connections(ctx context.Context, v *kit.View) (rows []connec
 		row.State.Icon = "clock"
 		row.Acts = []kit.ActionLink{{Text: v.Lang.Text("connection.setup"), To: urls.Connect.Show(a.ID)}}
 		if a.State == admin.Done {
-			if err := pg.addStatus(ctx, v, c, &row, searchEnds); err != nil {
+			if err := h.addStatus(ctx, v, c, &row, searchEnds); err != nil {
 				return nil, err
 			}
 		}
@@ -78,8 +78,8 @@ func (pg *Handlers) connections(ctx context.Context, v *kit.View) (rows []connec
 	return rows, nil
 }
 
-func (pg *Handlers) addStatus(ctx context.Context, v *kit.View, c setup.Connection, row *connectionRow, searchEnds time.Time) error {
-	status, err := pg.Connections.Status(ctx, c)
+func (h *Handlers) addStatus(ctx context.Context, v *kit.View, c setup.Connection, row *connectionRow, searchEnds time.Time) error {
+	status, err := h.Connections.Status(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -91,7 +91,7 @@ func (pg *Handlers) addStatus(ctx context.Context, v *kit.View, c setup.Connecti
 	search, cancel := context.WithDeadline(ctx, searchEnds)
 	defer cancel()
 
-	last, err := pg.Connections.LastUse(search, c)
+	last, err := h.Connections.LastUse(search, c)
 	if err != nil && !errors.Is(search.Err(), context.DeadlineExceeded) {
 		return err
 	}
@@ -127,26 +127,26 @@ func mayDisconnect(who admin.Principal, status setup.Status) bool {
 	return status.State == setup.Connected && (status.Account == "" || who.MaySome(rbac.ManageServiceAccounts))
 }
 
-func (pg *Handlers) disconnectForm() kit.Form {
+func (h *Handlers) disconnectForm() kit.Form {
 	return kit.Form{
 		Path: "/console/connect/{id}/disconnect", Permission: rbac.Propose, StepUp: true, Page: "connect", Parent: urls.Connect.New("", ""),
 		Title: "disconnect.title", Danger: true, Inputs: []kit.Input{kit.ActionReason},
-		Prepare: pg.prepareDisconnect, Submit: pg.disconnect,
+		Prepare: h.prepareDisconnect, Submit: h.disconnect,
 	}
 }
 
 // findConnection reads the connection in the path, if the user can end it.
-func (pg *Handlers) findConnection(r *kit.Request) (setup.Connection, setup.Status, error) {
-	a, err := pg.Approvals.Show(r.Context(), r.PathValue("id"))
+func (h *Handlers) findConnection(r *kit.Request) (setup.Connection, setup.Status, error) {
+	a, err := h.Approvals.Show(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return setup.Connection{}, setup.Status{}, err
 	}
-	c, err := setup.ConnectionOf(pg.Features.Templates(), a)
+	c, err := setup.ConnectionOf(h.Features.Templates(), a)
 	if err != nil || a.State != admin.Done || !r.Session.Principal.MayReview(a) {
 		return c, setup.Status{}, kit.ErrNotFound
 	}
 
-	status, err := pg.Connections.Status(r.Context(), c)
+	status, err := h.Connections.Status(r.Context(), c)
 	switch {
 	case err != nil:
 		return c, status, err
@@ -158,8 +158,8 @@ func (pg *Handlers) findConnection(r *kit.Request) (setup.Connection, setup.Stat
 	return c, status, nil
 }
 
-func (pg *Handlers) prepareDisconnect(r *kit.Request, _ *kit.View, page *kit.FormPage) error {
-	c, status, err := pg.findConnection(r)
+func (h *Handlers) prepareDisconnect(r *kit.Request, _ *kit.View, page *kit.FormPage) error {
+	c, status, err := h.findConnection(r)
 	if err != nil {
 		return err
 	}
@@ -181,19 +181,19 @@ func (pg *Handlers) prepareDisconnect(r *kit.Request, _ *kit.View, page *kit.For
 }
 
 // disconnect is POST /console/connect/{id}/disconnect: it revokes the service account, or drafts the change of policies.
-func (pg *Handlers) disconnect(w http.ResponseWriter, r *kit.Request) error {
-	_, status, err := pg.findConnection(r)
+func (h *Handlers) disconnect(w http.ResponseWriter, r *kit.Request) error {
+	_, status, err := h.findConnection(r)
 	if err != nil {
 		return err
 	}
 	if status.Account == "" {
-		return pg.Drafts.Show(w, r, "connect", admin.ChangePolicy, policy.Parameters{Changes: status.Changes})
+		return h.Drafts.Show(w, r, "connect", admin.ChangePolicy, policy.Parameters{Changes: status.Changes})
 	}
 
 	ctx, cancel := r.Detach()
 	defer cancel()
 
-	if err := pg.ServiceAccounts.Revoke(ctx, r.Session.Principal, status.Account, strings.TrimSpace(r.Fields.Get("reason"))); err != nil {
+	if err := h.ServiceAccounts.Revoke(ctx, r.Session.Principal, status.Account, strings.TrimSpace(r.Fields.Get("reason"))); err != nil {
 		return err
 	}
 	return kit.Redirect(w, urls.Connect.New("", ""))

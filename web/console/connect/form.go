@@ -61,51 +61,51 @@ type formData struct {
 func (formData) DescribeCluster() kit.Snippet { return connect.DescribeCluster }
 
 // firstTemplate returns the template of the first tile. If there is no tile, it returns a disabled template, and the page is disabled too.
-func (pg *Handlers) firstTemplate() connect.Template {
-	first, _ := append(pg.offered(), pg.Features.Templates()...).Find("")
+func (h *Handlers) firstTemplate() connect.Template {
+	first, _ := append(h.offered(), h.Features.Templates()...).Find("")
 	return first
 }
 
 // template returns the template of a use. An unknown use gets the zero value, and is refused when it is planned.
-func (pg *Handlers) template(use connect.Use) connect.Template {
-	template, _ := pg.Features.Templates().Find(use)
+func (h *Handlers) template(use connect.Use) connect.Template {
+	template, _ := h.Features.Templates().Find(use)
 	return template
 }
 
 // formPage is GET /console/connect.
-func (pg *Handlers) formPage(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) formPage(w http.ResponseWriter, r *kit.Request) error {
 	query := r.URL.Query()
 	use := connect.Use(query.Get("use"))
-	if err := pg.On.Require(pg.Features.Offering(use)); err != nil {
+	if err := h.On.Require(h.Features.Offering(use)); err != nil {
 		return err
 	}
 	if own, declared := r.Site.Setup(use); declared {
 		return kit.Redirect(w, own.Form)
 	}
 
-	current, err := pg.offered().Find(pg.formUse(use))
+	current, err := h.offered().Find(h.formUse(use))
 	isChosen := use != "" || query.Get("key") != "" && current.IsForKey()
 	if err != nil || !isChosen || current.Gives == connect.NoCredential {
-		return pg.showTiles(w, r)
+		return h.showTiles(w, r)
 	}
-	return pg.showForm(w, r, http.StatusOK, pg.formView(r, use), use, query.Get("key"))
+	return h.showForm(w, r, http.StatusOK, h.formView(r, use), use, query.Get("key"))
 }
 
 // formUse returns the use on whose form a use is chosen.
-func (pg *Handlers) formUse(use connect.Use) connect.Use {
-	return cmp.Or(pg.template(use).VariantOf, use)
+func (h *Handlers) formUse(use connect.Use) connect.Use {
+	return cmp.Or(h.template(use).VariantOf, use)
 }
 
 // formOf returns the template whose form has a use.
-func (pg *Handlers) formOf(use connect.Use) connect.Template {
-	if template, err := pg.offered().Find(pg.formUse(use)); err == nil {
+func (h *Handlers) formOf(use connect.Use) connect.Template {
+	if template, err := h.offered().Find(h.formUse(use)); err == nil {
 		return template
 	}
-	return pg.firstTemplate()
+	return h.firstTemplate()
 }
 
-func (pg *Handlers) formView(r *kit.Request, use connect.Use) *kit.View {
-	return r.View("connect", "connect.door."+string(pg.formOf(use).Use), nil)
+func (h *Handlers) formView(r *kit.Request, use connect.Use) *kit.View {
+	return r.View("connect", "connect.door."+string(h.formOf(use).Use), nil)
 }
 
 // approverChoices lists the officers who can vote on a release. Where approval is proposed, so are all of them but the user.
@@ -120,9 +120,9 @@ func approverChoices(r *kit.Request, proposed bool) (choices []kit.Choice) {
 	return choices
 }
 
-func (pg *Handlers) showForm(w http.ResponseWriter, r *kit.Request, status int, v *kit.View, use connect.Use, key string) error {
-	current := pg.formOf(use)
-	d := formData{Template: current, Key: key, AskAWS: !v.Site.Dev && pg.On.Has(feature.Encryption) && current.GivesToken()}
+func (h *Handlers) showForm(w http.ResponseWriter, r *kit.Request, status int, v *kit.View, use connect.Use, key string) error {
+	current := h.formOf(use)
+	d := formData{Template: current, Key: key, AskAWS: !v.Site.Dev && h.On.Has(feature.Encryption) && current.GivesToken()}
 
 	// Approval is proposed for the jobs of a CI system, which anyone who can push may start. It would also hold up all who use an
 	// existing key, so it is not proposed for one.
@@ -131,7 +131,7 @@ func (pg *Handlers) showForm(w http.ResponseWriter, r *kit.Request, status int, 
 
 	d.Approvers = approverChoices(r, proposed)
 
-	for _, o := range pg.Features.Templates() {
+	for _, o := range h.Features.Templates() {
 		if name := string(o.Use); cmp.Or(o.VariantOf, o.Use) == current.Use {
 			d.Uses = append(d.Uses, kit.Choice{Value: name, Text: v.Lang.Text("connect.use." + name), Chosen: o.Use == use})
 		}
@@ -142,7 +142,7 @@ func (pg *Handlers) showForm(w http.ResponseWriter, r *kit.Request, status int, 
 		}
 	}
 
-	for _, k := range pg.Cluster.Keys() {
+	for _, k := range h.Cluster.Keys() {
 		d.AskAWS = d.AskAWS && k.Name != connect.AWSKey
 		suits := k.State == hsmstore.KeyUsable && slices.Contains(current.Purposes, k.Purpose.String())
 		if name := setup.KeyName(k.Name); suits && !slices.Contains(d.Keys, name) {
@@ -150,7 +150,7 @@ func (pg *Handlers) showForm(w http.ResponseWriter, r *kit.Request, status int, 
 		}
 	}
 
-	hasToken, err := pg.Connections.HasBackupToken(r.Context())
+	hasToken, err := h.Connections.HasBackupToken(r.Context())
 	if err != nil {
 		return err
 	}
@@ -162,7 +162,7 @@ func (pg *Handlers) showForm(w http.ResponseWriter, r *kit.Request, status int, 
 }
 
 // review is POST /console/connect: it drafts the request, and leaves the program's token with the browser.
-func (pg *Handlers) review(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) review(w http.ResponseWriter, r *kit.Request) error {
 	field := func(name string) string { return strings.TrimSpace(r.Fields.Get(name)) }
 	options := connect.Options{
 		Name: field("name"), Use: connect.Use(field("use")), Key: field("key"), Purpose: field("purpose"), Profile: field("profile"),
@@ -178,7 +178,7 @@ func (pg *Handlers) review(w http.ResponseWriter, r *kit.Request) error {
 		options.Approvers = nil
 	}
 
-	template := pg.template(options.Use)
+	template := h.template(options.Use)
 	if template.Gives == connect.NoCredential { // these are not programs, and have forms of their own
 		return kit.ErrBadForm
 	}
@@ -194,16 +194,16 @@ func (pg *Handlers) review(w http.ResponseWriter, r *kit.Request) error {
 	token := admin.PlanToken()
 	if template.Gives == connect.Token {
 		options.TokenDigest = admin.TokenDigest(token)
-		options.AWS = options.AWS || slices.ContainsFunc(pg.Cluster.Keys(), func(k hsmstore.KeyInfo) bool {
+		options.AWS = options.AWS || slices.ContainsFunc(h.Cluster.Keys(), func(k hsmstore.KeyInfo) bool {
 			return k.Name == connect.AWSKey
 		})
 	}
 
-	p, err := pg.Connections.Plan(r.Context(), r.Session.Principal.Requester(), options)
+	p, err := h.Connections.Plan(r.Context(), r.Session.Principal.Requester(), options)
 	if refused := refusal.As(err); refused != nil && slices.Contains(formFields, refused.Field) && refused.Field != "use" {
-		v := pg.formView(r, options.Use)
+		v := h.formView(r, options.Use)
 		v.Reject(refused.Field, v.Lang.Refusal(refused))
-		return pg.showForm(w, r, http.StatusUnprocessableEntity, v, options.Use, options.Key)
+		return h.showForm(w, r, http.StatusUnprocessableEntity, v, options.Use, options.Key)
 	}
 	if err != nil {
 		return err
@@ -213,11 +213,11 @@ func (pg *Handlers) review(w http.ResponseWriter, r *kit.Request) error {
 		kit.KeepToken(w, token)
 	}
 
-	return pg.Drafts.SubmittedTo(urls.Connect.Submit()).Show(w, r, "connect", admin.ConnectProgram, p)
+	return h.Drafts.SubmittedTo(urls.Connect.Submit()).Show(w, r, "connect", admin.ConnectProgram, p)
 }
 
 // submit is POST /console/connect/ask: the draft, signed by the requester.
-func (pg *Handlers) submit(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) submit(w http.ResponseWriter, r *kit.Request) error {
 	parameters, err := hex.DecodeString(r.Fields.Get("parameters"))
 	if err != nil {
 		return kit.ErrBadForm
@@ -227,7 +227,7 @@ func (pg *Handlers) submit(w http.ResponseWriter, r *kit.Request) error {
 		return kit.ErrBadForm
 	}
 
-	template := pg.template(p.Use)
+	template := h.template(p.Use)
 	if r.Fields.Get("action") != admin.ConnectProgram || template.Gives == connect.NoCredential { // this route vouches for what it submits
 		return kit.ErrBadForm
 	}
@@ -240,7 +240,7 @@ func (pg *Handlers) submit(w http.ResponseWriter, r *kit.Request) error {
 		kit.KeepToken(w, token) // for the full time
 	}
 
-	a, err := pg.Drafts.Submit(r)
+	a, err := h.Drafts.Submit(r)
 	if err != nil {
 		return err
 	}

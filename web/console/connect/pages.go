@@ -25,28 +25,28 @@ type Handlers struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Handlers) Table() kit.Table {
+func (h *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
 			{
-				Path: "/console/connect", Permission: rbac.Propose, Feature: pg.Features.Offering(pg.firstTemplate().Use),
-				Get: pg.formPage, Post: pg.review, MaxForm: kit.LongForm, Fields: formFields,
+				Path: "/console/connect", Permission: rbac.Propose, Feature: h.Features.Offering(h.firstTemplate().Use),
+				Get: h.formPage, Post: h.review, MaxForm: kit.LongForm, Fields: formFields,
 			},
 			{
 				Path: "/console/connect/ask", Permission: rbac.Propose,
-				Post: pg.submit, MaxForm: kit.LongForm, Fields: approvals.SubmitFields,
+				Post: h.submit, MaxForm: kit.LongForm, Fields: approvals.SubmitFields,
 			},
-			{Path: "/console/connect/{id}", Permission: rbac.Propose, PartsPolled: true, Get: pg.setup},
-			{Path: "/console/connect/{id}/arrival", Permission: rbac.Propose, NoReturn: true, PartsPolled: true, Get: pg.arrival},
-			pg.disconnectForm().Route(),
-			{Path: "/console/connect/{id}/saved", Permission: rbac.Propose, Post: pg.saved},
+			{Path: "/console/connect/{id}", Permission: rbac.Propose, PartsPolled: true, Get: h.setup},
+			{Path: "/console/connect/{id}/arrival", Permission: rbac.Propose, NoReturn: true, PartsPolled: true, Get: h.arrival},
+			h.disconnectForm().Route(),
+			{Path: "/console/connect/{id}/saved", Permission: rbac.Propose, Post: h.saved},
 		},
 		Menu: []kit.MenuItem{{
 			Page: "connect", Text: "nav.connect", Icon: "plug", Shortcut: "n",
 			AnyOf: []rbac.Permission{rbac.Propose}, To: urls.Connect.New("", ""),
 		}},
-		Unlisted:  pg.actions(),
+		Unlisted:  h.actions(),
 		Reporters: map[string]kit.Reporter{admin.ConnectProgram: report},
 	}
 }

@@ -38,13 +38,13 @@ func (d setupData) UseName() string { return string(d.Use) }
 func (d setupData) Open() bool { return d.State == admin.Pending || d.State == admin.Approved }
 
 // setup is GET /console/connect/{id}. Others than the requester are led to the request.
-func (pg *Handlers) setup(w http.ResponseWriter, r *kit.Request) error {
-	a, err := pg.Approvals.Show(r.Context(), r.PathValue("id"))
+func (h *Handlers) setup(w http.ResponseWriter, r *kit.Request) error {
+	a, err := h.Approvals.Show(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
 	}
 
-	p, err := setup.Read(pg.Features.Templates(), a, r.Session.Principal.Requester())
+	p, err := setup.Read(h.Features.Templates(), a, r.Session.Principal.Requester())
 	if refusal.Is(err, refusal.NoSuchItem) {
 		return kit.RedirectPage(w, r, urls.Approvals.Show(a.ID))
 	}
@@ -76,7 +76,7 @@ func (pg *Handlers) setup(w http.ResponseWriter, r *kit.Request) error {
 	d.Scope = scopeOf(v, p)
 	d.Buttons = []kit.ActionLink{{ID: "request", Text: v.Lang.Text("connect.request"), To: urls.Approvals.Show(a.ID)}}
 	if d.State == admin.Done {
-		status, err := pg.Connections.Status(r.Context(), p)
+		status, err := h.Connections.Status(r.Context(), p)
 		if err != nil {
 			return err
 		}
@@ -88,14 +88,14 @@ func (pg *Handlers) setup(w http.ResponseWriter, r *kit.Request) error {
 	site := r.Site.Shell.Site()
 	site.ForBrowser = true
 	if d.Token = r.KeptToken(p.TokenDigest); d.Token != "" && (d.Open() || d.State == admin.Done) {
-		d.Panes = v.Panes(pg.Features.Templates().Lines(site, p.Options, connect.Credential{Token: d.Token}))
+		d.Panes = v.Panes(h.Features.Templates().Lines(site, p.Options, connect.Credential{Token: d.Token}))
 	}
 
 	if p.Template.Lines != nil && !p.Template.GivesToken() && (d.Open() || d.State == admin.Done) {
-		d.Panes = v.Panes(pg.Features.Templates().Lines(site, p.Options, connect.Credential{}))
+		d.Panes = v.Panes(h.Features.Templates().Lines(site, p.Options, connect.Credential{}))
 	}
 
-	withSecret, err := pg.Connections.Collect(r.Context(), site, p.Parameters, p.Result)
+	withSecret, err := h.Connections.Collect(r.Context(), site, p.Parameters, p.Result)
 	if err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func (pg *Handlers) setup(w http.ResponseWriter, r *kit.Request) error {
 	if own, declared := v.Site.Setup(p.Use); declared && d.State == admin.Done {
 		d.Buttons = append(own.Report(v, p.Parameters).Links, d.Buttons...)
 	}
-	if d.Arrival, err = pg.describeArrival(r.Context(), v, a.ID, p); err != nil {
+	if d.Arrival, err = h.describeArrival(r.Context(), v, a.ID, p); err != nil {
 		return err
 	}
 
@@ -115,12 +115,12 @@ func (pg *Handlers) setup(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // saved is POST /console/connect/{id}/saved: the browser forgets the token.
-func (pg *Handlers) saved(w http.ResponseWriter, r *kit.Request) error {
-	a, err := pg.Approvals.Show(r.Context(), r.PathValue("id"))
+func (h *Handlers) saved(w http.ResponseWriter, r *kit.Request) error {
+	a, err := h.Approvals.Show(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
 	}
-	p, err := setup.Read(pg.Features.Templates(), a, r.Session.Principal.Requester())
+	p, err := setup.Read(h.Features.Templates(), a, r.Session.Principal.Requester())
 	if err != nil {
 		return err
 	}

@@ -24,23 +24,23 @@ type tilesData struct {
 }
 
 // offered returns the templates that have a form of their own. The templates of disabled features have none.
-func (pg *Handlers) offered() connect.Templates {
-	return slices.DeleteFunc(pg.Features.Templates(), func(o connect.Template) bool {
-		isOff := !pg.On.Has(pg.Features.Offering(o.Use))
+func (h *Handlers) offered() connect.Templates {
+	return slices.DeleteFunc(h.Features.Templates(), func(o connect.Template) bool {
+		isOff := !h.On.Has(h.Features.Offering(o.Use))
 		return o.VariantOf != "" || isOff
 	})
 }
 
 // showTiles lists what is connected, and all that can be.
-func (pg *Handlers) showTiles(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) showTiles(w http.ResponseWriter, r *kit.Request) error {
 	var d tilesData
-	for _, o := range pg.Features.Templates() {
+	for _, o := range h.Features.Templates() {
 		if o.VariantOf != "" {
 			continue
 		}
 
 		tile := tileLink{Use: string(o.Use), To: urls.Connect.New(string(o.Use), "")}
-		if offering := pg.Features.Offering(o.Use); !pg.On.Has(offering) {
+		if offering := h.Features.Offering(o.Use); !h.On.Has(offering) {
 			tile.Needs = offering.Owner()
 		}
 		if o.IsForKey() {
@@ -52,15 +52,15 @@ func (pg *Handlers) showTiles(w http.ResponseWriter, r *kit.Request) error {
 
 	v := r.View("connect", "nav.connect", &d)
 	var err error
-	if d.Connections, err = pg.connections(r.Context(), v); err != nil {
+	if d.Connections, err = h.connections(r.Context(), v); err != nil {
 		return err
 	}
 	return bundle.Show(w, http.StatusOK, "tiles", v)
 }
 
 // actions lets Ctrl-K find each tile.
-func (pg *Handlers) actions() (items []kit.MenuItem) {
-	for _, o := range pg.offered() {
+func (h *Handlers) actions() (items []kit.MenuItem) {
+	for _, o := range h.offered() {
 		use := string(o.Use)
 		items = append(items, kit.MenuItem{
 			Text: "connect.door." + use, IsAction: true, AnyOf: []rbac.Permission{rbac.Propose}, To: urls.Connect.New(use, ""),

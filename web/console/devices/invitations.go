@@ -31,8 +31,8 @@ type Invitations struct {
 	}
 }
 
-func (pg *Handlers) invitations() Invitations {
-	return Invitations{Book: pg.Devices, Page: "devices", URLs: urls.Devices}
+func (h *Handlers) invitations() Invitations {
+	return Invitations{Book: h.Devices, Page: "devices", URLs: urls.Devices}
 }
 
 // InvitationList is what the template "invitations" takes.
@@ -105,13 +105,13 @@ func (in Invitations) newRow(v *kit.View, i devices.Invitation) invitationRow {
 }
 
 // invitationsTab is GET /console/devices/invitations.
-func (pg *Handlers) invitationsTab(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) invitationsTab(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("devices", "nav.devices", nil)
-	list, err := pg.invitations().List(r, v)
+	list, err := h.invitations().List(r, v)
 	if err != nil {
 		return err
 	}
-	return pg.show(w, r, v, "invitations", list)
+	return h.show(w, r, v, "invitations", list)
 }
 
 // RevokeForm is the page that revokes the invitation with the {id} of its path.

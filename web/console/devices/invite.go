@@ -29,7 +29,7 @@ func inviting(all []*devices.Provisioner) (names []string) {
 	return names
 }
 
-func (pg *Handlers) inviteForm() kit.Form {
+func (h *Handlers) inviteForm() kit.Form {
 	return kit.Form{
 		Path: "/console/devices/invite", Permission: rbac.IssueCertificates, StepUp: true, Page: "devices", Parent: urls.Devices.List(),
 		Title: "devices.invite", Lead: "devices.invite.lead", Button: "devices.invite.do", ButtonID: "invite", WholePage: true,
@@ -38,12 +38,12 @@ func (pg *Handlers) inviteForm() kit.Form {
 			{Name: "provisioner", Label: "acme.provisioner", Type: kit.Selection, Value: devices.DefaultName},
 			{Name: "days", Label: "devices.invite.days", Type: kit.Number, Value: "1", Required: true, MaxLength: 2},
 		},
-		Prepare: pg.prepareInvite, Submit: pg.invite,
+		Prepare: h.prepareInvite, Submit: h.invite,
 	}
 }
 
-func (pg *Handlers) prepareInvite(r *kit.Request, v *kit.View, page *kit.FormPage) error {
-	all, err := pg.Devices.Provisioners(r.Context())
+func (h *Handlers) prepareInvite(r *kit.Request, v *kit.View, page *kit.FormPage) error {
+	all, err := h.Devices.Provisioners(r.Context())
 	if err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ type invitedData struct {
 }
 
 // invite is POST /console/devices/invite. Only its response has the password.
-func (pg *Handlers) invite(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) invite(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("devices", "devices.invite", nil)
 	days, err := strconv.Atoi(strings.TrimSpace(v.Sent("days")))
 	if err != nil || days < 1 || days > maxDays {
@@ -77,7 +77,7 @@ func (pg *Handlers) invite(w http.ResponseWriter, r *kit.Request) error {
 	options := devices.Options{
 		Provisioner: v.Sent("provisioner"), Names: namerules.Split(v.Sent("names")), Lifetime: time.Duration(days) * day,
 	}
-	i, err := pg.Devices.Invite(ctx, r.Session.Principal, options)
+	i, err := h.Devices.Invite(ctx, r.Session.Principal, options)
 	if refused := refusal.As(err); refused != nil {
 		field := "names"
 		if refused.Field == "provisioner" || refused.Field == "" {

@@ -36,7 +36,7 @@ var filters = []struct{ text, query string }{
 }
 
 // list is GET /console/devices.
-func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 	// The invitations were once listed here.
 	olderInvitations, err := r.Before()
 	if err != nil {
@@ -54,14 +54,14 @@ func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 		}
 	}
 
-	provisioners, err := pg.Devices.Provisioners(r.Context())
+	provisioners, err := h.Devices.Provisioners(r.Context())
 	if err != nil {
 		return err
 	}
 	d.CanEnrol = len(provisioners) > 0
 
 	v := r.View("devices", "nav.devices", nil)
-	found, err := pg.search(r, v, d, provisioners)
+	found, err := h.search(r, v, d, provisioners)
 	if bad, is := errors.AsType[*certsearch.Error](err); is {
 		d.Bad = certificates.SearchError(v, bad)
 	} else if err != nil {
@@ -77,10 +77,10 @@ func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 		d.Filters = append(d.Filters, kit.Tab{Text: v.Lang.Text(f.text), To: urls.Devices.Find(f.query, 0), Current: f.query == d.Query})
 	}
 
-	return pg.show(w, r, v, "devices", d)
+	return h.show(w, r, v, "devices", d)
 }
 
-func (pg *Handlers) search(r *kit.Request, v *kit.View, d listData, provisioners []*devices.Provisioner) (ca.Page, error) {
+func (h *Handlers) search(r *kit.Request, v *kit.View, d listData, provisioners []*devices.Provisioner) (ca.Page, error) {
 	terms, err := certsearch.Parse(d.Query, v.Now)
 	if err != nil {
 		return ca.Page{}, err
@@ -96,7 +96,7 @@ func (pg *Handlers) search(r *kit.Request, v *kit.View, d listData, provisioners
 		}
 	}
 
-	return pg.Inventory.Certificates(r.Context(), ca.Query{
+	return h.Inventory.Certificates(r.Context(), ca.Query{
 		Before: d.From, Limit: kit.PerPage, Terms: terms, At: v.Now, Within: ca.Readable(r.Session.Principal), Devices: enrolled,
 	})
 }

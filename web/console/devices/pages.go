@@ -46,18 +46,18 @@ type Handlers struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Handlers) Table() kit.Table {
-	invitations := pg.invitations()
+func (h *Handlers) Table() kit.Table {
+	invitations := h.invitations()
 	return kit.Table{
 		Feature: feature.Devices,
 		Bundle:  Bundle,
 		Routes: []kit.Route{
-			{Path: "/console/devices", Permission: rbac.ReadCertificates, Get: pg.list, EvenIfOff: true},
-			{Path: "/console/devices/invitations", Permission: rbac.ReadCertificates, Get: pg.invitationsTab, EvenIfOff: true},
-			{Path: "/console/devices/refusals", Permission: rbac.ReadCertificates, Get: pg.refusals, EvenIfOff: true},
-			{Path: "/console/devices/provisioners", Permission: rbac.ReadPolicies, Get: pg.provisioners, EvenIfOff: true},
-			{Path: "/console/devices/setup", Permission: rbac.Propose, Get: setupPage, Post: pg.setup, Fields: setupFields},
-			pg.inviteForm().Route(),
+			{Path: "/console/devices", Permission: rbac.ReadCertificates, Get: h.list, EvenIfOff: true},
+			{Path: "/console/devices/invitations", Permission: rbac.ReadCertificates, Get: h.invitationsTab, EvenIfOff: true},
+			{Path: "/console/devices/refusals", Permission: rbac.ReadCertificates, Get: h.refusals, EvenIfOff: true},
+			{Path: "/console/devices/provisioners", Permission: rbac.ReadPolicies, Get: h.provisioners, EvenIfOff: true},
+			{Path: "/console/devices/setup", Permission: rbac.Propose, Get: setupPage, Post: h.setup, Fields: setupFields},
+			h.inviteForm().Route(),
 			invitations.RevokeForm("/console/devices/invitations/{id}/revoke").Route(),
 		},
 		Menu: []kit.MenuItem{{
@@ -87,8 +87,8 @@ type frame struct {
 }
 
 // show renders the template of a tab, which has the tab's name, inside the frame.
-func (pg *Handlers) show(w http.ResponseWriter, r *kit.Request, v *kit.View, tab string, content any) error {
-	provisioners, err := pg.Devices.Provisioners(r.Context())
+func (h *Handlers) show(w http.ResponseWriter, r *kit.Request, v *kit.View, tab string, content any) error {
+	provisioners, err := h.Devices.Provisioners(r.Context())
 	if err != nil {
 		return err
 	}
@@ -113,13 +113,13 @@ func (pg *Handlers) show(w http.ResponseWriter, r *kit.Request, v *kit.View, tab
 }
 
 // refusals is GET /console/devices/refusals. They belong to no issuer or profile, so a limited role does not see them.
-func (pg *Handlers) refusals(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) refusals(w http.ResponseWriter, r *kit.Request) error {
 	who := r.Session.Principal
 	if !who.May(rbac.ReadCertificates, rbac.Resource{}) {
 		return kit.ErrNotFound
 	}
 
-	all, err := pg.Refusals(r.Context())
+	all, err := h.Refusals(r.Context())
 	if err != nil {
 		return err
 	}
@@ -132,5 +132,5 @@ func (pg *Handlers) refusals(w http.ResponseWriter, r *kit.Request) error {
 
 	v := r.View("devices", "nav.devices", nil)
 	v.SetEquivalent("enrol refusals", adminapi.ListDeviceRefusals.Path)
-	return pg.show(w, r, v, "refusals", refusals.Search(r, v, urls.Devices.Refusals(), readable))
+	return h.show(w, r, v, "refusals", refusals.Search(r, v, urls.Devices.Refusals(), readable))
 }

@@ -23,8 +23,8 @@ type provisionerCard struct {
 }
 
 // provisioners is GET /console/devices/provisioners.
-func (pg *Handlers) provisioners(w http.ResponseWriter, r *kit.Request) error {
-	all, err := pg.Devices.Provisioners(r.Context())
+func (h *Handlers) provisioners(w http.ResponseWriter, r *kit.Request) error {
+	all, err := h.Devices.Provisioners(r.Context())
 	if err != nil {
 		return err
 	}
@@ -32,18 +32,18 @@ func (pg *Handlers) provisioners(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("devices", "nav.devices", nil)
 	var cards []provisionerCard
 	for _, p := range all {
-		cards = append(cards, pg.newCard(v, p))
+		cards = append(cards, h.newCard(v, p))
 	}
 
 	v.SetEquivalent("enrol list", "")
-	return pg.show(w, r, v, "provisioners", cards)
+	return h.show(w, r, v, "provisioners", cards)
 }
 
-func (pg *Handlers) newCard(v *kit.View, p *devices.Provisioner) provisionerCard {
+func (h *Handlers) newCard(v *kit.View, p *devices.Provisioner) provisionerCard {
 	card := provisionerCard{
 		Name: p.Name, BuiltIn: p.Entry == 0, Broken: p.Broken != nil, Profile: kit.Untrusted(p.Profile),
 		Names:  kit.EachUntrusted(p.Names...),
-		ESTURL: pg.Devices.URL(p, devices.EST), SCEPURL: pg.Devices.URL(p, devices.SCEP),
+		ESTURL: h.Devices.URL(p, devices.EST), SCEPURL: h.Devices.URL(p, devices.SCEP),
 	}
 
 	addWay := func(requester, way, detail string) {

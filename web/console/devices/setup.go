@@ -31,7 +31,7 @@ func showSetup(w http.ResponseWriter, status int, v *kit.View) error {
 }
 
 // setup is POST of the same path: it drafts the one request for a provisioner and its key.
-func (pg *Handlers) setup(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) setup(w http.ResponseWriter, r *kit.Request) error {
 	field := func(name string) string { return strings.TrimSpace(r.Fields.Get(name)) }
 	reject := func(field, english string) error {
 		v := r.View("devices", "devices.setup", nil)
@@ -52,7 +52,7 @@ func (pg *Handlers) setup(w http.ResponseWriter, r *kit.Request) error {
 		options.Purpose = audit.PurposeSecret.String()
 	}
 
-	p, err := pg.Connections.Plan(r.Context(), r.Session.Principal.Requester(), options)
+	p, err := h.Connections.Plan(r.Context(), r.Session.Principal.Requester(), options)
 	if refused := refusal.As(err); refused != nil {
 		return reject(setupFieldOf(refused), refused.Detail)
 	}
@@ -63,7 +63,7 @@ func (pg *Handlers) setup(w http.ResponseWriter, r *kit.Request) error {
 		return reject("name", setup.ErrFulfilled.Error())
 	}
 
-	return pg.Drafts.Show(w, r, "devices", admin.ConnectProgram, p)
+	return h.Drafts.Show(w, r, "devices", admin.ConnectProgram, p)
 }
 
 // setupFieldOf returns where a refusal is shown. A refusal of the provisioner as a whole is above the form.

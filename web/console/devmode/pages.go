@@ -17,19 +17,19 @@ type Handlers struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Handlers) Table() kit.Table {
+func (h *Handlers) Table() kit.Table {
 	return kit.Table{
 		Routes: []kit.Route{
-			{Path: "/console/approvals/{id}/approve-in-development", Permission: rbac.Vote, Post: pg.approve, Fields: []string{"to"}},
+			{Path: "/console/approvals/{id}/approve-in-development", Permission: rbac.Vote, Post: h.approve, Fields: []string{"to"}},
 		},
 	}
 }
 
 // approve is POST /console/approvals/{id}/approve-in-development. It leads back to the page that has the button.
-func (pg *Handlers) approve(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) approve(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
-	if err := pg.Approve(ctx, r.PathValue("id")); err != nil {
+	if err := h.Approve(ctx, r.PathValue("id")); err != nil {
 		return err
 	}
 	return kit.Redirect(w, r.Site.Returns.Parse(r.Fields.Get("to")).Path())

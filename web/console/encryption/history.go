@@ -65,12 +65,12 @@ func number(r *kit.Request, name string) uint64 {
 }
 
 // history is GET /console/ciphertexts/{id}.
-func (pg *Handlers) history(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) history(w http.ResponseWriter, r *kit.Request) error {
 	d := &eventsData{ID: r.PathValue("id")}
 	v := r.View("sealing", "trace.history", d)
-	page, err := pg.Service.History(r.Context(), d.ID, number(r, "before"))
+	page, err := h.Service.History(r.Context(), d.ID, number(r, "before"))
 	if err == nil {
-		d.Copies, err = pg.Service.Copies(r.Context(), d.ID, page)
+		d.Copies, err = h.Service.Copies(r.Context(), d.ID, page)
 	}
 	d.fill(v, page, urls.Encryption.History(d.ID, page.Before))
 	v.SetEquivalent("audit list --ciphertext "+d.ID, kmsapi.ShowHistory.For(d.ID).Path)
@@ -78,10 +78,10 @@ func (pg *Handlers) history(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // pending is GET /console/sealing/{name}/pending.
-func (pg *Handlers) pending(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) pending(w http.ResponseWriter, r *kit.Request) error {
 	d := &eventsData{Key: r.PathValue("name"), Version: int(max(1, number(r, "version")))}
 	v := r.View("sealing", "sealing.pending", d)
-	page, err := pg.Service.Pending(r.Context(), r.Session.Principal, d.Key, d.Version, number(r, "before"))
+	page, err := h.Service.Pending(r.Context(), r.Session.Principal, d.Key, d.Version, number(r, "before"))
 	d.UnknownBefore = v.Timestamp(page.UnknownBefore)
 	d.fill(v, page, urls.Encryption.Pending(d.Key, d.Version, page.Before))
 	v.SetEquivalent(fmt.Sprintf("encryption pending %s --version %d", d.Key, d.Version), "")
@@ -89,13 +89,13 @@ func (pg *Handlers) pending(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // proof is GET /console/uses/{index}/proof.json.
-func (pg *Handlers) proof(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) proof(w http.ResponseWriter, r *kit.Request) error {
 	done, err := strconv.ParseUint(r.PathValue("index"), 10, 63)
 	if err != nil {
 		return kit.ErrNotFound
 	}
 
-	proof, err := pg.Proof(r.Context(), done, int(number(r, "use")))
+	proof, err := h.Proof(r.Context(), done, int(number(r, "use")))
 	if errors.Is(err, audit.ErrNotFound) {
 		return kit.ErrNotFound
 	}
@@ -112,7 +112,7 @@ type traceData struct {
 }
 
 // tracePage is GET /console/ciphertexts.
-func (pg *Handlers) tracePage(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) tracePage(w http.ResponseWriter, r *kit.Request) error {
 	return show(w, "trace", r.View("sealing", "trace.title", traceData{}), nil)
 }
 
@@ -120,7 +120,7 @@ func (pg *Handlers) tracePage(w http.ResponseWriter, r *kit.Request) error {
 const maxUpload = 64 << 20
 
 // trace is POST /console/ciphertexts: a form (RFC 7578) with its token, a text and a file.
-func (pg *Handlers) trace(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) trace(w http.ResponseWriter, r *kit.Request) error {
 	r.Body = http.MaxBytesReader(w, r.Content, maxUpload)
 	form, err := r.MultipartReader()
 	if err != nil {

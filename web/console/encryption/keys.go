@@ -23,16 +23,16 @@ func badge(v *kit.View, state string) kit.Badge {
 }
 
 // list is GET /console/sealing.
-func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 	var d struct {
 		Keys   []keys.Row
 		Stores []*kms.Store
 	}
 	v := r.View("sealing", "nav.sealing", &d)
 	var err error
-	d.Keys, err = keys.Rows(r.Context(), v, pg.Keys, opskeys.Key.Encrypts)
+	d.Keys, err = keys.Rows(r.Context(), v, h.Keys, opskeys.Key.Encrypts)
 	if err == nil && v.MayOn(rbac.ReadPolicies, rbac.Resource{}) {
-		d.Stores, err = pg.Service.Stores(r.Context())
+		d.Stores, err = h.Service.Stores(r.Context())
 	}
 
 	v.SetEquivalent("key list --usable", kmsapi.ListKeys.Path)
@@ -44,8 +44,8 @@ func key(w http.ResponseWriter, r *kit.Request) error {
 	return kit.Redirect(w, urls.Keys.Show(r.PathValue("name")))
 }
 
-func (pg *Handlers) findStore(r *kit.Request) (*kms.Store, error) {
-	stores, err := pg.Service.Stores(r.Context())
+func (h *Handlers) findStore(r *kit.Request) (*kms.Store, error) {
+	stores, err := h.Service.Stores(r.Context())
 	for _, s := range stores {
 		if s.Name == r.PathValue("name") {
 			return s, nil
@@ -54,17 +54,17 @@ func (pg *Handlers) findStore(r *kit.Request) (*kms.Store, error) {
 	return nil, cmp.Or[error](err, kit.ErrNotFound)
 }
 
-func (pg *Handlers) credentialForm() kit.Form {
+func (h *Handlers) credentialForm() kit.Form {
 	return kit.Form{
 		Path: "/console/key-stores/{name}", Permission: rbac.ManageServiceAccounts, StepUp: true,
 		Page: "sealing", Parent: urls.Encryption.List(), Title: "keystore.title", Button: "keystore.do", WholePage: true,
 		Inputs:  []kit.Input{{Name: "machine", Label: "keystore.machine", Type: kit.Selection}},
-		Prepare: pg.prepareCredential, Submit: pg.credential,
+		Prepare: h.prepareCredential, Submit: h.credential,
 	}
 }
 
-func (pg *Handlers) prepareCredential(r *kit.Request, v *kit.View, page *kit.FormPage) error {
-	store, err := pg.findStore(r)
+func (h *Handlers) prepareCredential(r *kit.Request, v *kit.View, page *kit.FormPage) error {
+	store, err := h.findStore(r)
 	if err != nil {
 		return err
 	}
@@ -75,8 +75,8 @@ func (pg *Handlers) prepareCredential(r *kit.Request, v *kit.View, page *kit.For
 }
 
 // credential is POST /console/key-stores/{name}. It creates one of the store's service accounts, whose secret is only in this response.
-func (pg *Handlers) credential(w http.ResponseWriter, r *kit.Request) error {
-	store, err := pg.findStore(r)
+func (h *Handlers) credential(w http.ResponseWriter, r *kit.Request) error {
+	store, err := h.findStore(r)
 	if err != nil {
 		return err
 	}
@@ -84,7 +84,7 @@ func (pg *Handlers) credential(w http.ResponseWriter, r *kit.Request) error {
 		return kit.ErrBadForm
 	}
 
-	if _, err := pg.Service.Pepper(r.Context()); refusal.As(err) != nil { // before there is a service account whose secret nobody has
+	if _, err := h.Service.Pepper(r.Context()); refusal.As(err) != nil { // before there is a service account whose secret nobody has
 		return kit.Failure{Status: http.StatusUnprocessableEntity, Text: "keystore.noPepper"}
 	} else if err != nil {
 		return err
@@ -98,11 +98,11 @@ func (pg *Handlers) credential(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
-	token, _, err := pg.NewToken(ctx, r.Session.Principal, r.Fields.Get("machine"), roles, admin.MaxServiceAccountLifetime)
+	token, _, err := h.NewToken(ctx, r.Session.Principal, r.Fields.Get("machine"), roles, admin.MaxServiceAccountLifetime)
 	if err != nil {
 		return err
 	}
-	key, err := pg.Service.AccessKey(ctx, token)
+	key, err := h.Service.AccessKey(ctx, token)
 	if err != nil {
 		return err
 	}

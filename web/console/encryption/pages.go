@@ -44,22 +44,22 @@ type Handlers struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Handlers) Table() kit.Table {
+func (h *Handlers) Table() kit.Table {
 	return kit.Table{
 		Feature: feature.Encryption,
 		Bundle:  bundle,
 		Routes: []kit.Route{
-			{Path: "/console/sealing", Permission: rbac.ReadKeys, Get: pg.list},
+			{Path: "/console/sealing", Permission: rbac.ReadKeys, Get: h.list},
 			{Path: "/console/sealing/{name}", Permission: rbac.ReadKeys, Get: key},
-			{Path: "/console/sealing/{name}/pending", Permission: rbac.ReadAuditLog, Get: pg.pending, NoReturn: true},
-			{Path: "/console/tenant-keys", Permission: rbac.ReadKeys, Get: pg.tenantList},
-			{Path: "/console/tenant-keys/{id}", Permission: rbac.ReadKeys, Get: pg.tenantPage},
-			{Path: "/console/tenant-keys/{id}/switch", Permission: rbac.ManageKeys, StepUp: true, Get: pg.tenantPage,
-				Post: pg.switchTenant, Fields: []string{"act", "reason"}},
-			{Path: "/console/ciphertexts", Permission: rbac.ReadAuditLog, Get: pg.tracePage, Post: pg.trace, Upload: true},
-			{Path: "/console/ciphertexts/{id}", Permission: rbac.ReadAuditLog, Get: pg.history},
-			{Path: "/console/uses/{index}/proof.json", Permission: rbac.ReadAuditLog, Get: pg.proof},
-			pg.credentialForm().Route(),
+			{Path: "/console/sealing/{name}/pending", Permission: rbac.ReadAuditLog, Get: h.pending, NoReturn: true},
+			{Path: "/console/tenant-keys", Permission: rbac.ReadKeys, Get: h.tenantList},
+			{Path: "/console/tenant-keys/{id}", Permission: rbac.ReadKeys, Get: h.tenantPage},
+			{Path: "/console/tenant-keys/{id}/switch", Permission: rbac.ManageKeys, StepUp: true, Get: h.tenantPage,
+				Post: h.switchTenant, Fields: []string{"act", "reason"}},
+			{Path: "/console/ciphertexts", Permission: rbac.ReadAuditLog, Get: h.tracePage, Post: h.trace, Upload: true},
+			{Path: "/console/ciphertexts/{id}", Permission: rbac.ReadAuditLog, Get: h.history},
+			{Path: "/console/uses/{index}/proof.json", Permission: rbac.ReadAuditLog, Get: h.proof},
+			h.credentialForm().Route(),
 		},
 		Menu: []kit.MenuItem{{
 			Page:     "sealing",

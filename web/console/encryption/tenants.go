@@ -50,7 +50,7 @@ func newTenantRow(v *kit.View, k kms.TenantDescription) tenantRow {
 }
 
 // tenantList is GET /console/tenant-keys.
-func (pg *Handlers) tenantList(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) tenantList(w http.ResponseWriter, r *kit.Request) error {
 	var d struct {
 		Rows []tenantRow
 		Text string
@@ -60,7 +60,7 @@ func (pg *Handlers) tenantList(w http.ResponseWriter, r *kit.Request) error {
 	d.Text = kit.Sanitize(r.URL.Query().Get("q"), 250)
 
 	q := kms.TenantQuery{Text: d.Text, After: r.URL.Query().Get("after"), Limit: 100}
-	keys, more, err := pg.Tenants.List(r.Context(), r.Session.Principal, q)
+	keys, more, err := h.Tenants.List(r.Context(), r.Session.Principal, q)
 	for _, k := range keys {
 		d.Rows = append(d.Rows, newTenantRow(v, k))
 	}
@@ -93,7 +93,7 @@ type tenantData struct {
 }
 
 // tenantPage is GET /console/tenant-keys/{id}, and of the path of its form, where a confirmation with the passkey returns.
-func (pg *Handlers) tenantPage(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) tenantPage(w http.ResponseWriter, r *kit.Request) error {
 	d := &tenantData{Period: r.URL.Query().Get("period"), Periods: activity.Presets}
 	v := r.View("sealing", "tenant.title", d)
 	period, err := activity.ParsePeriod(d.Period, "", "", v.Now)
@@ -101,7 +101,7 @@ func (pg *Handlers) tenantPage(w http.ResponseWriter, r *kit.Request) error {
 		return kit.ErrNotFound
 	}
 
-	k, err := pg.Tenants.Show(r.Context(), r.Session.Principal, r.PathValue("id"), period)
+	k, err := h.Tenants.Show(r.Context(), r.Session.Principal, r.PathValue("id"), period)
 	d.tenantRow = newTenantRow(v, k)
 
 	for i, created := range k.Versions {
@@ -124,7 +124,7 @@ func (pg *Handlers) tenantPage(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // switchTenant is POST /console/tenant-keys/{id}/switch.
-func (pg *Handlers) switchTenant(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) switchTenant(w http.ResponseWriter, r *kit.Request) error {
 	act := kms.TenantAct(r.Fields.Get("act"))
 	if act != kms.DisableAct && act != kms.EnableAct {
 		return kit.ErrBadForm
@@ -134,7 +134,7 @@ func (pg *Handlers) switchTenant(w http.ResponseWriter, r *kit.Request) error {
 	defer cancel()
 
 	in := kms.TenantRequest{Key: r.PathValue("id"), Reason: r.Fields.Get("reason")}
-	k, err := pg.Tenants.Do(ctx, kms.Caller{Principal: r.Session.Principal}, act, in)
+	k, err := h.Tenants.Do(ctx, kms.Caller{Principal: r.Session.Principal}, act, in)
 	_, forbidden := errors.AsType[*admin.PermissionError](err)
 	if forbidden || refusal.As(err) != nil { // the page offers the form only where it works
 		return kit.ErrNotFound

@@ -15,7 +15,7 @@ import (
 	"chancery/web/console/urls"
 )
 
-func (pg *Handlers) addForm() kit.Form {
+func (h *Handlers) addForm() kit.Form {
 	return kit.Form{
 		Path: "/console/endpoints/add", Permission: rbac.WritePolicies, StepUp: true,
 		Page: "endpoints", Parent: urls.Endpoints.List(), ParentName: "endpoints.title",
@@ -29,12 +29,12 @@ func (pg *Handlers) addForm() kit.Form {
 			page.Alternatives = []kit.ActionLink{{ID: "edit", Text: v.Lang.Text("endpoints.many"), To: urls.Endpoints.Edit()}}
 			return nil
 		},
-		Submit: pg.add,
+		Submit: h.add,
 	}
 }
 
-func (pg *Handlers) add(w http.ResponseWriter, r *kit.Request) error {
-	list, err := pg.listed(r.Context())
+func (h *Handlers) add(w http.ResponseWriter, r *kit.Request) error {
+	list, err := h.listed(r.Context())
 	if err != nil {
 		return err
 	}
@@ -49,7 +49,7 @@ func (pg *Handlers) add(w http.ResponseWriter, r *kit.Request) error {
 		return r.Blame("host", kit.InvalidRequest(err))
 	}
 
-	return pg.replace(w, r, list)
+	return h.replace(w, r, list)
 }
 
 // readEndpoint reads the form, and rejects the first field that is wrong.
@@ -87,8 +87,8 @@ func idOf(e endpoint.Endpoint) string {
 }
 
 // find returns the list, and the place in it of the endpoint that the path names.
-func (pg *Handlers) find(r *kit.Request) (list []endpoint.Endpoint, at int, err error) {
-	list, err = pg.listed(r.Context())
+func (h *Handlers) find(r *kit.Request) (list []endpoint.Endpoint, at int, err error) {
+	list, err = h.listed(r.Context())
 	if err != nil {
 		return nil, 0, err
 	}
@@ -100,17 +100,17 @@ func (pg *Handlers) find(r *kit.Request) (list []endpoint.Endpoint, at int, err 
 	return list, at, nil
 }
 
-func (pg *Handlers) removeForm() kit.Form {
+func (h *Handlers) removeForm() kit.Form {
 	return kit.Form{
 		Path: "/console/endpoints/{id}/remove", Permission: rbac.WritePolicies, StepUp: true,
 		Page: "endpoints", Parent: urls.Endpoints.List(), ParentName: "endpoints.title",
 		Title: "endpoints.remove", Lead: "endpoints.remove.lead", ButtonID: "remove", Danger: true,
-		Prepare: pg.prepareRemove, Submit: pg.remove,
+		Prepare: h.prepareRemove, Submit: h.remove,
 	}
 }
 
-func (pg *Handlers) prepareRemove(r *kit.Request, _ *kit.View, page *kit.FormPage) error {
-	list, at, err := pg.find(r)
+func (h *Handlers) prepareRemove(r *kit.Request, _ *kit.View, page *kit.FormPage) error {
+	list, at, err := h.find(r)
 	if err != nil {
 		return err
 	}
@@ -119,10 +119,10 @@ func (pg *Handlers) prepareRemove(r *kit.Request, _ *kit.View, page *kit.FormPag
 	return nil
 }
 
-func (pg *Handlers) remove(w http.ResponseWriter, r *kit.Request) error {
-	list, at, err := pg.find(r)
+func (h *Handlers) remove(w http.ResponseWriter, r *kit.Request) error {
+	list, at, err := h.find(r)
 	if err != nil {
 		return err
 	}
-	return pg.replace(w, r, slices.Delete(list, at, at+1))
+	return h.replace(w, r, slices.Delete(list, at, at+1))
 }

@@ -29,18 +29,18 @@ type Handlers struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Handlers) Table() kit.Table {
+func (h *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
-			{Path: "/console/endpoints", Permission: rbac.ReadCertificates, Unscoped: true, Get: pg.list},
+			{Path: "/console/endpoints", Permission: rbac.ReadCertificates, Unscoped: true, Get: h.list},
 			{
 				Path: "/console/endpoints/edit", Permission: rbac.WritePolicies, StepUp: true,
-				Get: pg.editPage, Post: pg.edit, Fields: []string{"list"}, MaxForm: kit.LongForm,
+				Get: h.editPage, Post: h.edit, Fields: []string{"list"}, MaxForm: kit.LongForm,
 			},
-			pg.addForm().Route(),
-			pg.removeForm().Route(),
-			{Path: "/console/endpoints/check", Permission: rbac.WritePolicies, Post: pg.check},
+			h.addForm().Route(),
+			h.removeForm().Route(),
+			{Path: "/console/endpoints/check", Permission: rbac.WritePolicies, Post: h.check},
 		},
 		Unlisted: []kit.MenuItem{
 			{Text: "endpoints.add", IsAction: true, AnyOf: []rbac.Permission{rbac.WritePolicies}, To: urls.Endpoints.Add()},
@@ -67,9 +67,9 @@ type listData struct {
 }
 
 // list is GET /console/endpoints.
-func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("endpoints", "endpoints.title", nil)
-	found, err := pg.Watcher.Findings(r.Context(), v.Now)
+	found, err := h.Watcher.Findings(r.Context(), v.Now)
 	if err != nil {
 		return err
 	}
@@ -111,8 +111,8 @@ func newRow(v *kit.View, f endpoint.Finding) row {
 }
 
 // editPage is GET /console/endpoints/edit.
-func (pg *Handlers) editPage(w http.ResponseWriter, r *kit.Request) error {
-	list, err := pg.listed(r.Context())
+func (h *Handlers) editPage(w http.ResponseWriter, r *kit.Request) error {
+	list, err := h.listed(r.Context())
 	if err != nil {
 		return err
 	}
@@ -120,8 +120,8 @@ func (pg *Handlers) editPage(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // listed returns the endpoints that are watched.
-func (pg *Handlers) listed(ctx context.Context) (list []endpoint.Endpoint, err error) {
-	results, err := pg.Watcher.Results(ctx)
+func (h *Handlers) listed(ctx context.Context) (list []endpoint.Endpoint, err error) {
+	results, err := h.Watcher.Results(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("reading the endpoints: %w", err)
 	}
@@ -142,7 +142,7 @@ func asText(list []endpoint.Endpoint) string {
 }
 
 // edit is POST of the same path: it replaces the list and checks it.
-func (pg *Handlers) edit(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) edit(w http.ResponseWriter, r *kit.Request) error {
 	if !r.Fields.Has("list") {
 		return kit.ErrBadForm
 	}
@@ -154,25 +154,25 @@ func (pg *Handlers) edit(w http.ResponseWriter, r *kit.Request) error {
 		return bundle.Show(w, http.StatusUnprocessableEntity, "edit", v)
 	}
 
-	return pg.replace(w, r, list)
+	return h.replace(w, r, list)
 }
 
 // replace records a new list, and checks it.
-func (pg *Handlers) replace(w http.ResponseWriter, r *kit.Request, list []endpoint.Endpoint) error {
+func (h *Handlers) replace(w http.ResponseWriter, r *kit.Request, list []endpoint.Endpoint) error {
 	entry, put := endpoint.Replace(list, r.Session.Principal.Requester(), r.Site.Now())
-	if _, err := pg.Recorder.Append(r.Context(), entry, put); err != nil { // recorded before the first connection
+	if _, err := h.Recorder.Append(r.Context(), entry, put); err != nil { // recorded before the first connection
 		return err
 	}
 
-	return pg.check(w, r)
+	return h.check(w, r)
 }
 
 // check is POST /console/endpoints/check. If a check is running already, the list shows its results soon.
-func (pg *Handlers) check(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) check(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.DetachSlow(w)
 	defer cancel()
 	r.Site.Log.Info("checking endpoints", "id", r.ID, "by", r.Session.Principal.Requester())
-	if err := pg.Watcher.Check(ctx); err != nil && !errors.Is(err, endpoint.ErrChecking) {
+	if err := h.Watcher.Check(ctx); err != nil && !errors.Is(err, endpoint.ErrChecking) {
 		return err
 	}
 	return kit.Redirect(w, urls.Endpoints.List())

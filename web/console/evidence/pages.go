@@ -29,13 +29,13 @@ type Handlers struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Handlers) Table() kit.Table {
+func (h *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
-			pg.form().Route(),
-			{Path: "/console/evidence/{id}", Permission: rbac.ReadAuditLog, PartsPolled: true, Get: pg.show},
-			{Path: "/console/evidence/{id}/file", Permission: rbac.ReadAuditLog, NoReturn: true, Get: pg.download},
+			h.form().Route(),
+			{Path: "/console/evidence/{id}", Permission: rbac.ReadAuditLog, PartsPolled: true, Get: h.show},
+			{Path: "/console/evidence/{id}/file", Permission: rbac.ReadAuditLog, NoReturn: true, Get: h.download},
 		},
 		Unlisted: []kit.MenuItem{
 			{Text: "pack.title", IsAction: true, AnyOf: []rbac.Permission{rbac.ReadAuditLog}, To: urls.Evidence.New("", "")},
@@ -43,7 +43,7 @@ func (pg *Handlers) Table() kit.Table {
 	}
 }
 
-func (pg *Handlers) form() kit.Form {
+func (h *Handlers) form() kit.Form {
 	return kit.Form{
 		Path: "/console/evidence", Permission: rbac.ReadAuditLog, Page: "ledger", Parent: urls.Ledger.List(),
 		Title: "pack.title", Lead: "pack.lead", Button: "pack.make", ButtonID: "make", WholePage: true,
@@ -53,7 +53,7 @@ func (pg *Handlers) form() kit.Form {
 			{Name: "seed", Label: "pack.seed", Hint: "pack.seedHow", MaxLength: 60},
 			{Name: "personal", Label: "pack.personal", Type: kit.Checkbox},
 		},
-		Prepare: proposePeriod, Submit: pg.start,
+		Prepare: proposePeriod, Submit: h.start,
 	}
 }
 
@@ -73,7 +73,7 @@ func proposePeriod(r *kit.Request, v *kit.View, page *kit.FormPage) error {
 }
 
 // start is POST /console/evidence.
-func (pg *Handlers) start(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) start(w http.ResponseWriter, r *kit.Request) error {
 	order := api.AuditOrder{
 		Kind:         api.AuditEvidence,
 		From:         r.Fields.Get("from"),
@@ -82,7 +82,7 @@ func (pg *Handlers) start(w http.ResponseWriter, r *kit.Request) error {
 		PersonalData: r.Fields.Get("personal") != "",
 	}
 
-	task, err := pg.AuditTasks.Start(r.Session.Principal.Requester(), order)
+	task, err := h.AuditTasks.Start(r.Session.Principal.Requester(), order)
 	if err == nil {
 		return kit.Redirect(w, urls.Evidence.Task(task.ID))
 	}
@@ -121,9 +121,9 @@ type keyRow struct {
 func (taskData) Number(n uint64) string { return kit.Thousands(n) }
 
 // show is GET /console/evidence/{id}. While the task runs, the page asks for its progress every second.
-func (pg *Handlers) show(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) show(w http.ResponseWriter, r *kit.Request) error {
 	id := r.PathValue("id")
-	task, err := pg.AuditTasks.Task(r.Session.Principal.Requester(), id)
+	task, err := h.AuditTasks.Task(r.Session.Principal.Requester(), id)
 	known := err == nil && task.Order.Kind == api.AuditEvidence
 	v := r.View("ledger", "pack.title", nil)
 
@@ -181,9 +181,9 @@ func gapText(v *kit.View, gap api.EvidenceGap) string {
 }
 
 // download is GET /console/evidence/{id}/file.
-func (pg *Handlers) download(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) download(w http.ResponseWriter, r *kit.Request) error {
 	id := r.PathValue("id")
-	task, file, err := pg.AuditTasks.File(r.Session.Principal.Requester(), id)
+	task, file, err := h.AuditTasks.File(r.Session.Principal.Requester(), id)
 	if err != nil { // The task's page says why.
 		return kit.Redirect(w, urls.Evidence.Task(id))
 	}

@@ -45,8 +45,8 @@ func availableActs(m hsmstore.HSMStatus) (out []hsmAct) {
 }
 
 // findHSM finds the HSM that the path names.
-func (pg *Handlers) findHSM(r *kit.Request) (hsmstore.HSMStatus, error) {
-	for _, m := range pg.Cluster.HSMs() {
+func (h *Handlers) findHSM(r *kit.Request) (hsmstore.HSMStatus, error) {
+	for _, m := range h.Cluster.HSMs() {
 		if m.Name == r.PathValue("name") {
 			return m, nil
 		}
@@ -55,12 +55,12 @@ func (pg *Handlers) findHSM(r *kit.Request) (hsmstore.HSMStatus, error) {
 }
 
 // hsmActForm is the page that confirms an operation. Removing an HSM drafts a request; the other operations take effect at once.
-func (pg *Handlers) hsmActForm(act hsmAct) kit.Form {
+func (h *Handlers) hsmActForm(act hsmAct) kit.Form {
 	reason := kit.Input{Name: "reason", Label: "revoke.reason", Required: true, MaxLength: 400}
 	form := kit.Form{
 		Path: "/console/hsm/{name}/" + string(act), Permission: rbac.ManageHSM, StepUp: true, Page: "hsm",
 		Title: string(act) + "-member.title", Explanation: string(act) + "-member.means", Danger: act.dangerous(),
-		Inputs: []kit.Input{reason}, Submit: pg.hsmAct(act),
+		Inputs: []kit.Input{reason}, Submit: h.hsmAct(act),
 	}
 
 	switch act {
@@ -73,11 +73,11 @@ func (pg *Handlers) hsmActForm(act hsmAct) kit.Form {
 	case "remove":
 		form.Permission = rbac.Propose
 		form.StepUp = false
-		form.Submit = pg.removeHSM
+		form.Submit = h.removeHSM
 	}
 
 	form.Prepare = func(r *kit.Request, v *kit.View, page *kit.FormPage) error {
-		m, err := pg.findHSM(r)
+		m, err := h.findHSM(r)
 		if err != nil {
 			return err
 		}
@@ -97,9 +97,9 @@ func (pg *Handlers) hsmActForm(act hsmAct) kit.Form {
 }
 
 // hsmAct is POST /console/hsm/{name}/{act}.
-func (pg *Handlers) hsmAct(act hsmAct) kit.Handler {
+func (h *Handlers) hsmAct(act hsmAct) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
-		m, err := pg.findHSM(r)
+		m, err := h.findHSM(r)
 		if err != nil {
 			return err
 		}
@@ -114,19 +114,19 @@ func (pg *Handlers) hsmAct(act hsmAct) kit.Handler {
 
 		switch act {
 		case "drain":
-			err = pg.Membership.Drain(ctx, m.Name, reason, r.Fields.Get("force") == "yes")
+			err = h.Membership.Drain(ctx, m.Name, reason, r.Fields.Get("force") == "yes")
 		case "fence":
-			err = pg.Membership.Fence(ctx, m.Name, reason)
+			err = h.Membership.Fence(ctx, m.Name, reason)
 		case "admit":
-			err = pg.Membership.Admit(ctx, m.Name, reason)
+			err = h.Membership.Admit(ctx, m.Name, reason)
 		case "deactivate":
-			err = pg.Custody.Deactivate(ctx, m.Name, reason)
+			err = h.Custody.Deactivate(ctx, m.Name, reason)
 		case "activate":
 			minutes, bad := strconv.Atoi(r.Fields.Get("minutes"))
 			if most := int(hsmstore.MaxActivation / time.Minute); bad != nil || minutes < 1 || minutes > most {
 				return kit.Failure{Status: http.StatusUnprocessableEntity, Text: "error.minutes", Detail: kit.Untrusted(strconv.Itoa(most))}
 			}
-			_, err = pg.Custody.Activate(ctx, m.Name, reason, time.Duration(minutes)*time.Minute)
+			_, err = h.Custody.Activate(ctx, m.Name, reason, time.Duration(minutes)*time.Minute)
 		}
 
 		if err != nil {
@@ -141,19 +141,19 @@ func (pg *Handlers) hsmAct(act hsmAct) kit.Handler {
 }
 
 // removeHSM is POST /console/hsm/{name}/remove: it drafts the proposal.
-func (pg *Handlers) removeHSM(w http.ResponseWriter, r *kit.Request) error {
-	m, err := pg.findHSM(r)
+func (h *Handlers) removeHSM(w http.ResponseWriter, r *kit.Request) error {
+	m, err := h.findHSM(r)
 	if err != nil {
 		return err
 	}
-	return pg.Drafts.Show(w, r, "hsm", admin.RemoveHSM, admin.RemoveParameters{Name: m.Name, Serial: m.Serial})
+	return h.Drafts.Show(w, r, "hsm", admin.RemoveHSM, admin.RemoveParameters{Name: m.Name, Serial: m.Serial})
 }
 
 // verifyKeys is POST /console/hsm/verify: every key is checked on every HSM.
-func (pg *Handlers) verifyKeys(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) verifyKeys(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.DetachSlow(w)
 	defer cancel()
-	if _, err := pg.Drift.Verify(ctx); err != nil {
+	if _, err := h.Drift.Verify(ctx); err != nil {
 		return kit.ClusterFailure(err)
 	}
 	r.Site.Refresh()

@@ -32,17 +32,17 @@ type hsmData struct {
 }
 
 // hsmPage is GET /console/hsm/{name}.
-func (pg *Handlers) hsmPage(w http.ResponseWriter, r *kit.Request) error {
-	return pg.showHSM(w, r, "")
+func (h *Handlers) hsmPage(w http.ResponseWriter, r *kit.Request) error {
+	return h.showHSM(w, r, "")
 }
 
 // hsmLive is GET /console/hsm/{name}/live.
-func (pg *Handlers) hsmLive(w http.ResponseWriter, r *kit.Request) error {
-	return pg.showHSM(w, r, "live")
+func (h *Handlers) hsmLive(w http.ResponseWriter, r *kit.Request) error {
+	return h.showHSM(w, r, "live")
 }
 
-func (pg *Handlers) showHSM(w http.ResponseWriter, r *kit.Request, block string) error {
-	m, err := pg.findHSM(r)
+func (h *Handlers) showHSM(w http.ResponseWriter, r *kit.Request, block string) error {
+	m, err := h.findHSM(r)
 	if err != nil {
 		return err
 	}
@@ -50,7 +50,7 @@ func (pg *Handlers) showHSM(w http.ResponseWriter, r *kit.Request, block string)
 	v := r.View("hsm", "member.title", nil)
 	v.Title = kit.Sanitize(m.Name, 64)
 	d := hsmData{ID: m.Name, More: urls.Ledger.Find(urls.LedgerFilter{HSM: m.Name})}
-	for _, card := range pg.hsmCards(v) {
+	for _, card := range h.hsmCards(v) {
 		if string(card.Name) == m.Name {
 			d.hsmCard = card
 		}
@@ -78,7 +78,7 @@ func (pg *Handlers) showHSM(w http.ResponseWriter, r *kit.Request, block string)
 		}
 	}
 
-	for _, k := range pg.Cluster.Keys() {
+	for _, k := range h.Cluster.Keys() {
 		if slices.Contains(k.Members, m.Name) && v.MayOn(rbac.ReadKeys, rbac.Resource{Key: k.Name}) {
 			row := hsmKey{
 				Name:    kit.Untrusted(k.Name),
@@ -98,7 +98,7 @@ func (pg *Handlers) showHSM(w http.ResponseWriter, r *kit.Request, block string)
 	}
 
 	if v.MayOn(rbac.ReadAuditLog, rbac.Resource{}) {
-		if d.History, err = pg.Ledger.History(r.Context(), v, audit.Filter{HSM: m.Name}); err != nil {
+		if d.History, err = h.Ledger.History(r.Context(), v, audit.Filter{HSM: m.Name}); err != nil {
 			return err
 		}
 	}

@@ -35,7 +35,7 @@ type diagnosisData struct {
 	Join      urls.Path
 }
 
-func (pg *Handlers) diagnosis(v *kit.View, name string, d doctor.Diagnosis) diagnosisData {
+func (h *Handlers) diagnosis(v *kit.View, name string, d doctor.Diagnosis) diagnosisData {
 	out := diagnosisData{
 		Name:  kit.Untrusted(name),
 		State: v.Badge("ok", "doctor.well"),
@@ -45,7 +45,7 @@ func (pg *Handlers) diagnosis(v *kit.View, name string, d doctor.Diagnosis) diag
 	if !d.OK {
 		out.State = v.Badge("bad", "doctor.trouble")
 	}
-	out.Candidate = !slices.ContainsFunc(pg.Cluster.HSMs(), func(m hsmstore.HSMStatus) bool { return m.Name == name })
+	out.Candidate = !slices.ContainsFunc(h.Cluster.HSMs(), func(m hsmstore.HSMStatus) bool { return m.Name == name })
 
 	for _, s := range d.Steps {
 		row := stepRow{
@@ -84,8 +84,8 @@ func stepName(v *kit.View, name string) string {
 }
 
 // candidates is GET /console/hsm/add: the tokens that could join.
-func (pg *Handlers) candidates(w http.ResponseWriter, r *kit.Request) error {
-	names, err := pg.Tokens.Candidates(r.Context())
+func (h *Handlers) candidates(w http.ResponseWriter, r *kit.Request) error {
+	names, err := h.Tokens.Candidates(r.Context())
 	if err != nil {
 		return kit.ClusterFailure(err)
 	}
@@ -94,11 +94,11 @@ func (pg *Handlers) candidates(w http.ResponseWriter, r *kit.Request) error {
 	return Bundle.Show(w, http.StatusOK, "candidates", v)
 }
 
-func (pg *Handlers) joinRoute() kit.Route {
+func (h *Handlers) joinRoute() kit.Route {
 	route := kit.Form{
 		Path: "/console/hsm/{name}/join", Permission: rbac.ManageHSM, Page: "hsm", Parent: urls.HSMs.Add(), ParentName: "join.title",
 		Title: "join.title", Explanation: "join.means", Button: "ask.draft", ButtonID: "draft", WholePage: true,
-		Inputs: []kit.Input{kit.RequestReason}, Prepare: pg.prepareJoin, Submit: pg.join,
+		Inputs: []kit.Input{kit.RequestReason}, Prepare: h.prepareJoin, Submit: h.join,
 	}.Route()
 	route.Get = kit.AlsoRequire(rbac.Propose, route.Get)
 	route.Post = kit.AlsoRequire(rbac.Propose, route.Post)
@@ -106,8 +106,8 @@ func (pg *Handlers) joinRoute() kit.Route {
 }
 
 // prepareJoin describes a token as the request will.
-func (pg *Handlers) prepareJoin(r *kit.Request, _ *kit.View, page *kit.FormPage) error {
-	p, err := pg.Tokens.Candidate(r.Context(), r.PathValue("name"))
+func (h *Handlers) prepareJoin(r *kit.Request, _ *kit.View, page *kit.FormPage) error {
+	p, err := h.Tokens.Candidate(r.Context(), r.PathValue("name"))
 	if err != nil {
 		return kit.ClusterFailure(err)
 	}
@@ -126,24 +126,24 @@ func (pg *Handlers) prepareJoin(r *kit.Request, _ *kit.View, page *kit.FormPage)
 }
 
 // join is POST /console/hsm/{name}/join: it drafts the request, about the token that is there now.
-func (pg *Handlers) join(w http.ResponseWriter, r *kit.Request) error {
-	p, err := pg.Tokens.Candidate(r.Context(), r.PathValue("name"))
+func (h *Handlers) join(w http.ResponseWriter, r *kit.Request) error {
+	p, err := h.Tokens.Candidate(r.Context(), r.PathValue("name"))
 	if err != nil {
 		return kit.ClusterFailure(err)
 	}
-	return pg.Drafts.Show(w, r, "hsm", admin.AddHSM, p)
+	return h.Drafts.Show(w, r, "hsm", admin.AddHSM, p)
 }
 
 // doctor is POST /console/hsm/{name}/doctor.
-func (pg *Handlers) doctor(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) doctor(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.DetachSlow(w)
 	defer cancel()
 	name := r.PathValue("name")
-	d, err := pg.Tokens.Doctor(ctx, name)
+	d, err := h.Tokens.Doctor(ctx, name)
 	if err != nil {
 		return kit.ClusterFailure(err)
 	}
 	v := r.View("hsm", "doctor.title", nil)
-	v.Data = pg.diagnosis(v, name, d)
+	v.Data = h.diagnosis(v, name, d)
 	return Bundle.Show(w, http.StatusOK, "doctor", v)
 }

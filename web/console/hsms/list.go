@@ -31,9 +31,9 @@ type hsmCard struct {
 }
 
 // hsmCards are all HSMs, and whether their tokens hold the same keys.
-func (pg *Handlers) hsmCards(v *kit.View) []hsmCard {
-	hsms, keys := pg.Cluster.HSMs(), pg.Cluster.Keys()
-	drift, checked := pg.Drift.LastDrift()
+func (h *Handlers) hsmCards(v *kit.View) []hsmCard {
+	hsms, keys := h.Cluster.HSMs(), h.Cluster.Keys()
+	drift, checked := h.Drift.LastDrift()
 	sets, usual := map[string][32]byte{}, [32]byte{}
 	count := map[[32]byte]int{}
 	for _, m := range hsms {
@@ -56,7 +56,7 @@ func (pg *Handlers) hsmCards(v *kit.View) []hsmCard {
 			Until:    v.Timestamp(m.Until),
 			Set:      hex.EncodeToString(set[:4]),
 			SetState: v.Badge("ok", "set.same"),
-			figures:  newFigures(v, pg.Activity.samples(m.Name)),
+			figures:  newFigures(v, h.Activity.samples(m.Name)),
 		}
 
 		if m.Role != "" {
@@ -99,8 +99,8 @@ type driftData struct {
 
 type findingRow struct{ Kind, Key, HSM, Detail, Remedy kit.Untrusted }
 
-func (pg *Handlers) driftData(v *kit.View) driftData {
-	d, ok := pg.Drift.LastDrift()
+func (h *Handlers) driftData(v *kit.View) driftData {
+	d, ok := h.Drift.LastDrift()
 	if !ok {
 		return driftData{State: v.Badge("idle", "set.unchecked")}
 	}
@@ -130,8 +130,8 @@ type waitingRow struct {
 	Lines   []kit.Snippet // for each officer whose share is missing
 }
 
-func (pg *Handlers) waitingCeremonies(v *kit.View) (out []waitingRow) {
-	for _, one := range pg.Custody.Collecting() {
+func (h *Handlers) waitingCeremonies(v *kit.View) (out []waitingRow) {
+	for _, one := range h.Custody.Collecting() {
 		row := waitingRow{
 			HSM:     kit.Untrusted(one.HSM),
 			Reason:  kit.Untrusted(one.Reason),
@@ -167,16 +167,16 @@ type clusterData struct {
 }
 
 // list is GET /console/hsm.
-func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error { return pg.showHSMs(w, r, "") }
+func (h *Handlers) list(w http.ResponseWriter, r *kit.Request) error { return h.showHSMs(w, r, "") }
 
 // listLive is GET /console/hsm/live, which the page asks for automatically.
-func (pg *Handlers) listLive(w http.ResponseWriter, r *kit.Request) error {
-	return pg.showHSMs(w, r, "live")
+func (h *Handlers) listLive(w http.ResponseWriter, r *kit.Request) error {
+	return h.showHSMs(w, r, "live")
 }
 
-func (pg *Handlers) showHSMs(w http.ResponseWriter, r *kit.Request, block string) error {
+func (h *Handlers) showHSMs(w http.ResponseWriter, r *kit.Request, block string) error {
 	v := r.View("hsm", "hsm.title", nil)
-	v.Data = clusterData{pg.hsmCards(v), pg.driftData(v), pg.waitingCeremonies(v)}
+	v.Data = clusterData{h.hsmCards(v), h.driftData(v), h.waitingCeremonies(v)}
 	return Bundle.ShowBlock(w, http.StatusOK, "hsm", block, v)
 }
 
@@ -260,18 +260,18 @@ func hsmState(v *kit.View, s hsmstore.State) kit.Badge {
 
 // pollCluster samples the HSMs' counters and returns the state of the topic: the state of each HSM, and the time as long as there is
 // anything on a chart.
-func (pg *Handlers) pollCluster(now time.Time) string {
-	pg.Activity.record(now, pg.Cluster.Stats())
+func (h *Handlers) pollCluster(now time.Time) string {
+	h.Activity.record(now, h.Cluster.Stats())
 	var b strings.Builder
-	for _, m := range pg.Cluster.HSMs() {
+	for _, m := range h.Cluster.HSMs() {
 		fmt.Fprintln(&b, m.Name, m.State, m.Standing, m.Since.UnixNano(), m.Starts, m.Err, m.Sessions, len(m.Bad), m.Until)
-		if all := pg.Activity.samples(m.Name); len(all) > 0 &&
+		if all := h.Activity.samples(m.Name); len(all) > 0 &&
 			all[0].Count()+all[0].Failures != all[len(all)-1].Count()+all[len(all)-1].Failures {
 			fmt.Fprintln(&b, now.UnixNano())
 		}
 	}
 
-	for _, one := range pg.Custody.Collecting() {
+	for _, one := range h.Custody.Collecting() {
 		fmt.Fprintln(&b, one.ID, one.Have)
 	}
 
@@ -279,11 +279,11 @@ func (pg *Handlers) pollCluster(now time.Time) string {
 }
 
 // findByName finds HSMs for Ctrl-K.
-func (pg *Handlers) findByName(_ context.Context, v *kit.View, q string) (out []kit.Hit, _ error) {
+func (h *Handlers) findByName(_ context.Context, v *kit.View, q string) (out []kit.Hit, _ error) {
 	if !v.MayOn(rbac.ReadHSM, rbac.Resource{}) {
 		return nil, nil
 	}
-	for _, m := range pg.Cluster.HSMs() {
+	for _, m := range h.Cluster.HSMs() {
 		if kit.Matches(m.Name, q) {
 			out = append(out, v.Hit("col.member", m.Name, urls.HSMs.Show(m.Name)))
 		}

@@ -29,24 +29,24 @@ type Handlers struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Handlers) Table() kit.Table {
+func (h *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: Bundle,
 		Routes: []kit.Route{
-			{Path: "/console/hsm", Permission: rbac.ReadHSM, Get: pg.list},
-			{Path: "/console/hsm/live", Permission: rbac.ReadHSM, Polled: true, Get: pg.listLive},
-			{Path: "/console/hsm/verify", Permission: rbac.ManageHSM, Post: pg.verifyKeys},
-			{Path: "/console/hsm/add", Permission: rbac.ManageHSM, Get: pg.candidates},
-			{Path: "/console/hsm/{name}", Permission: rbac.ReadHSM, Get: pg.hsmPage},
-			{Path: "/console/hsm/{name}/live", Permission: rbac.ReadHSM, Polled: true, Get: pg.hsmLive},
-			{Path: "/console/hsm/{name}/doctor", Permission: rbac.ManageHSM, Post: pg.doctor},
-			pg.joinRoute(),
-			pg.hsmActForm("remove").Route(),
-			pg.hsmActForm("drain").Route(),
-			pg.hsmActForm("fence").Route(),
-			pg.hsmActForm("admit").Route(),
-			pg.hsmActForm("activate").Route(),
-			pg.hsmActForm("deactivate").Route(),
+			{Path: "/console/hsm", Permission: rbac.ReadHSM, Get: h.list},
+			{Path: "/console/hsm/live", Permission: rbac.ReadHSM, Polled: true, Get: h.listLive},
+			{Path: "/console/hsm/verify", Permission: rbac.ManageHSM, Post: h.verifyKeys},
+			{Path: "/console/hsm/add", Permission: rbac.ManageHSM, Get: h.candidates},
+			{Path: "/console/hsm/{name}", Permission: rbac.ReadHSM, Get: h.hsmPage},
+			{Path: "/console/hsm/{name}/live", Permission: rbac.ReadHSM, Polled: true, Get: h.hsmLive},
+			{Path: "/console/hsm/{name}/doctor", Permission: rbac.ManageHSM, Post: h.doctor},
+			h.joinRoute(),
+			h.hsmActForm("remove").Route(),
+			h.hsmActForm("drain").Route(),
+			h.hsmActForm("fence").Route(),
+			h.hsmActForm("admit").Route(),
+			h.hsmActForm("activate").Route(),
+			h.hsmActForm("deactivate").Route(),
 		},
 		Unlisted: []kit.MenuItem{
 			{Text: "join.title", IsAction: true, AnyOf: []rbac.Permission{rbac.ManageHSM}, To: urls.HSMs.Add()},
@@ -55,7 +55,7 @@ func (pg *Handlers) Table() kit.Table {
 			Page: "hsm", Text: "nav.hsm", Icon: "hsm", Shortcut: "m",
 			AnyOf: []rbac.Permission{rbac.ReadHSM}, To: urls.HSMs.List(),
 		}},
-		Topics:     []kit.Topic{{Name: "hsm", Permission: rbac.ReadHSM, State: pg.pollCluster}},
-		FindByName: pg.findByName,
+		Topics:     []kit.Topic{{Name: "hsm", Permission: rbac.ReadHSM, State: h.pollCluster}},
+		FindByName: h.findByName,
 	}
 }

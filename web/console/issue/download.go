@@ -47,8 +47,8 @@ type downloadData struct {
 }
 
 // downloadPage is GET /console/certificates/{serial}/download.
-func (pg *Handlers) downloadPage(w http.ResponseWriter, r *kit.Request) error {
-	c, x, err := pg.pathCertificate(r)
+func (h *Handlers) downloadPage(w http.ResponseWriter, r *kit.Request) error {
+	c, x, err := h.pathCertificate(r)
 	if err != nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func (pg *Handlers) downloadPage(w http.ResponseWriter, r *kit.Request) error {
 		Row:   certificates.Rows(v, []*ca.Certificate{c})[0],
 		Chain: string(certfile.PEM(append([][]byte{c.DER}, c.Chain...)...)),
 	}
-	if d.Again, err = pg.newForm(r, v, modeReissue, valuesOf(c, x), c); err != nil {
+	if d.Again, err = h.newForm(r, v, modeReissue, valuesOf(c, x), c); err != nil {
 		return err
 	}
 
@@ -76,7 +76,7 @@ func (pg *Handlers) downloadPage(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // keySaved is POST /console/certificates/new/saved: script reports that the user has the key in a file.
-func (pg *Handlers) keySaved(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) keySaved(w http.ResponseWriter, r *kit.Request) error {
 	key, err := hex.DecodeString(r.Fields.Get("key"))
 	if err != nil {
 		return kit.ErrBadForm
@@ -88,7 +88,7 @@ func (pg *Handlers) keySaved(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
-	if err := pg.noteKey(ctx, r, [32]byte(key), true); err != nil {
+	if err := h.noteKey(ctx, r, [32]byte(key), true); err != nil {
 		return err
 	}
 
@@ -105,12 +105,12 @@ type requestData struct {
 
 // requestPage is GET /console/certificate-requests/{id}, for the requester, who need not be allowed to read approvals. It leads
 // to the download once the certificate is issued.
-func (pg *Handlers) requestPage(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) requestPage(w http.ResponseWriter, r *kit.Request) error {
 	if !urls.IsID(r.PathValue("id")) {
 		return kit.ErrNotFound
 	}
 
-	a, err := pg.RA.OwnRequest(r.Context(), r.Session.Principal, r.PathValue("id"))
+	a, err := h.RA.OwnRequest(r.Context(), r.Session.Principal, r.PathValue("id"))
 	if err != nil {
 		return err
 	}

@@ -170,26 +170,26 @@ type formData struct {
 }
 
 // newForm fills the form; earlier is nil for a new certificate.
-func (pg *Handlers) newForm(r *kit.Request, v *kit.View, m mode, values formValues, earlier *ca.Certificate) (formData, error) {
+func (h *Handlers) newForm(r *kit.Request, v *kit.View, m mode, values formValues, earlier *ca.Certificate) (formData, error) {
 	d := formData{formValues: values, Mode: m, To: urls.Issue.New(), Once: rand.Text()}
 	if earlier != nil {
 		d.To = urls.Certificates.Change(string(m), earlier.Serial)
 		d.MayRevoke = m == modeReissue && mayRevoke(r, earlier)
 	}
 
-	profiles, err := pg.Registry.Profiles(r.Context())
+	profiles, err := h.Registry.Profiles(r.Context())
 	if err != nil {
 		return formData{}, err
 	}
 
-	issuers, err := pg.Registry.Issuers(r.Context())
+	issuers, err := h.Registry.Issuers(r.Context())
 	if err != nil {
 		return formData{}, err
 	}
 
 	var offered, attributes, withheld []string
 	for _, p := range profiles {
-		usable := pg.RA.UsableIssuers(r.Context(), r.Session.Principal, p, issuers)
+		usable := h.RA.UsableIssuers(r.Context(), r.Session.Principal, p, issuers)
 		if len(usable) == 0 {
 			continue
 		}
@@ -229,7 +229,7 @@ func (pg *Handlers) newForm(r *kit.Request, v *kit.View, m mode, values formValu
 		}
 	}
 
-	unsaved, err := pg.Catalog.UnsavedKeys(r.Context(), r.Session.Principal.Requester(), v.Now)
+	unsaved, err := h.Catalog.UnsavedKeys(r.Context(), r.Session.Principal.Requester(), v.Now)
 	if err != nil {
 		return formData{}, err
 	}
@@ -242,28 +242,28 @@ func mayRevoke(r *kit.Request, c *ca.Certificate) bool {
 }
 
 // formPage is GET /console/certificates/new, and renew and reissue of a certificate.
-func (pg *Handlers) formPage(m mode) kit.Handler {
+func (h *Handlers) formPage(m mode) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
 		if m == modeNew {
-			return pg.showForm(w, r, m, formValues{Profile: "tls-server"}, nil, "")
+			return h.showForm(w, r, m, formValues{Profile: "tls-server"}, nil, "")
 		}
-		c, x, err := pg.pathCertificate(r)
+		c, x, err := h.pathCertificate(r)
 		if err != nil {
 			return err
 		}
 
 		values := valuesOf(c, x)
-		if values.Lifetime, err = pg.chosenLifetime(r.Context(), c); err != nil {
+		if values.Lifetime, err = h.chosenLifetime(r.Context(), c); err != nil {
 			return err
 		}
-		return pg.showForm(w, r, m, values, c, "")
+		return h.showForm(w, r, m, values, c, "")
 	}
 }
 
 // chosenLifetime returns the lifetime of a certificate that is shorter than its profile's, so that a renewal does not lengthen it
 // unnoticed. For any other it returns "".
-func (pg *Handlers) chosenLifetime(ctx context.Context, c *ca.Certificate) (string, error) {
-	profiles, err := pg.Registry.Profiles(ctx)
+func (h *Handlers) chosenLifetime(ctx context.Context, c *ca.Certificate) (string, error) {
+	profiles, err := h.Registry.Profiles(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -286,7 +286,7 @@ func (pg *Handlers) chosenLifetime(ctx context.Context, c *ca.Certificate) (stri
 	return period.Duration(min(lifetime, profiles[at].Validity.Std())).String(), nil
 }
 
-func (pg *Handlers) showForm(
+func (h *Handlers) showForm(
 	w http.ResponseWriter, r *kit.Request, m mode, values formValues, earlier *ca.Certificate, problem string,
 ) error {
 	if strings.Contains(values.CSR, "PRIVATE KEY") { // pasted by mistake, and not to be sent back
@@ -294,7 +294,7 @@ func (pg *Handlers) showForm(
 	}
 
 	v := r.View("certificates", "issue.title."+string(m), nil)
-	d, err := pg.newForm(r, v, m, values, earlier)
+	d, err := h.newForm(r, v, m, values, earlier)
 	if err != nil {
 		return err
 	}

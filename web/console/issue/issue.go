@@ -27,7 +27,7 @@ import (
 
 // requestInfo is POST /console/certificates/new/info: the bytes that the browser's new key must sign. If the names are wrong
 // there are none; script then submits the form, whose answer says why.
-func (pg *Handlers) requestInfo(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) requestInfo(w http.ResponseWriter, r *kit.Request) error {
 	spki, err := base64.StdEncoding.DecodeString(r.Fields.Get("spki"))
 	if err != nil {
 		return kit.ErrBadForm
@@ -70,11 +70,11 @@ func readRequest(r *kit.Request, values formValues) ([]byte, error) {
 }
 
 // issue is POST of the form's paths. A refusal shows the form again, as it was filled in.
-func (pg *Handlers) issue(m mode) kit.Handler {
+func (h *Handlers) issue(m mode) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) (err error) {
 		var earlier *ca.Certificate
 		if m != modeNew {
-			if earlier, _, err = pg.pathCertificate(r); err != nil {
+			if earlier, _, err = h.pathCertificate(r); err != nil {
 				return err
 			}
 		}
@@ -84,9 +84,9 @@ func (pg *Handlers) issue(m mode) kit.Handler {
 			return kit.ErrBadForm
 		}
 
-		err = pg.issueOrAsk(w, r, values, earlier)
+		err = h.issueOrAsk(w, r, values, earlier)
 		if refused := refusal.As(err); refused != nil {
-			return pg.showForm(w, r, m, values, earlier, r.Site.Language(r.Request).Refusal(refused))
+			return h.showForm(w, r, m, values, earlier, r.Site.Language(r.Request).Refusal(refused))
 		}
 
 		return err
@@ -94,7 +94,7 @@ func (pg *Handlers) issue(m mode) kit.Handler {
 }
 
 // issueOrAsk issues the certificate, or shows the request to the officers if its profile needs their approval.
-func (pg *Handlers) issueOrAsk(w http.ResponseWriter, r *kit.Request, values formValues, earlier *ca.Certificate) error {
+func (h *Handlers) issueOrAsk(w http.ResponseWriter, r *kit.Request, values formValues, earlier *ca.Certificate) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
@@ -109,19 +109,19 @@ func (pg *Handlers) issueOrAsk(w http.ResponseWriter, r *kit.Request, values for
 	asked.CSR = der
 	asked.Evidence = audit.Evidence{{Name: "request", Value: "the console, by " + r.Session.Principal.Requester()}}
 
-	order, draft, err := pg.newOrder(ctx, r, asked)
+	order, draft, err := h.newOrder(ctx, r, asked)
 	if err != nil {
 		return err
 	}
 
 	if values.CSR == "" { // before the certificate exists, so that no crash leaves a lost key unnoticed
-		if err := pg.noteKey(ctx, r, keyOfRequest(der), false); err != nil {
+		if err := h.noteKey(ctx, r, keyOfRequest(der), false); err != nil {
 			return err
 		}
 	}
 
 	if draft != nil {
-		return pg.drafts().Show(w, r, "certificates", admin.IssueCertificate, draft)
+		return h.drafts().Show(w, r, "certificates", admin.IssueCertificate, draft)
 	}
 
 	c, err := order.IssueForForm(ctx, asked, r.Fields.Get("once"))
@@ -136,7 +136,7 @@ func (pg *Handlers) issueOrAsk(w http.ResponseWriter, r *kit.Request, values for
 	}
 
 	if values.Revoke && mayRevoke(r, earlier) {
-		_, err := pg.RA.Revoke(ctx, r.Caller(), earlier, ra.Revocation{Reason: ca.Superseded})
+		_, err := h.RA.Revoke(ctx, r.Caller(), earlier, ra.Revocation{Reason: ca.Superseded})
 		if err != nil { // the new key must still be downloaded
 			r.Site.Log.Error("a reissued certificate could not be revoked", "id", r.ID, "serial", earlier.Serial, "err", err)
 			unrevoked = earlier.Serial
@@ -148,8 +148,8 @@ func (pg *Handlers) issueOrAsk(w http.ResponseWriter, r *kit.Request, values for
 }
 
 // newOrder refuses what the user may not ask for. If officers must approve, it also returns the draft of the request to them.
-func (pg *Handlers) newOrder(ctx context.Context, r *kit.Request, asked ca.Request) (*ra.Order, *admin.IssueParameters, error) {
-	order, err := pg.RA.NewOrder(ctx, r.Caller(), asked.Profile, asked.Issuer)
+func (h *Handlers) newOrder(ctx context.Context, r *kit.Request, asked ca.Request) (*ra.Order, *admin.IssueParameters, error) {
+	order, err := h.RA.NewOrder(ctx, r.Caller(), asked.Profile, asked.Issuer)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -173,17 +173,17 @@ func keyOfRequest(der []byte) [32]byte {
 }
 
 // noteKey records that a browser has generated a key, or that its user has saved it.
-func (pg *Handlers) noteKey(ctx context.Context, r *kit.Request, key [32]byte, saved bool) error {
+func (h *Handlers) noteKey(ctx context.Context, r *kit.Request, key [32]byte, saved bool) error {
 	by := catalog.Author{By: r.Session.Principal.Requester(), At: r.Site.Now()}
-	return pg.Catalog.Write(ctx, catalog.PutBrowserKey{SPKI: key, Author: by, Settled: saved})
+	return h.Catalog.Write(ctx, catalog.PutBrowserKey{SPKI: key, Author: by, Settled: saved})
 }
 
-func (pg *Handlers) drafts() *approvals.Drafts {
-	return pg.Drafts.SubmittedTo(urls.Approvals.Submit(admin.IssueCertificate))
+func (h *Handlers) drafts() *approvals.Drafts {
+	return h.Drafts.SubmittedTo(urls.Approvals.Submit(admin.IssueCertificate))
 }
 
 // submit is POST /console/certificates/new/ask. The parameters come back from the browser, so they are checked again.
-func (pg *Handlers) submit(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) submit(w http.ResponseWriter, r *kit.Request) error {
 	if r.Fields.Get("action") != admin.IssueCertificate {
 		return kit.ErrBadForm
 	}
@@ -203,7 +203,7 @@ func (pg *Handlers) submit(w http.ResponseWriter, r *kit.Request) error {
 		return kit.ErrBadForm
 	}
 
-	_, draft, err := pg.newOrder(r.Context(), r, asked)
+	_, draft, err := h.newOrder(r.Context(), r, asked)
 	if err != nil {
 		return err
 	}
@@ -211,7 +211,7 @@ func (pg *Handlers) submit(w http.ResponseWriter, r *kit.Request) error {
 		return kit.ErrBadForm
 	}
 
-	a, err := pg.drafts().Submit(r)
+	a, err := h.drafts().Submit(r)
 	if err != nil {
 		return err
 	}

@@ -37,7 +37,7 @@ type Handlers struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Handlers) Table() kit.Table {
+func (h *Handlers) Table() kit.Table {
 	const may = rbac.IssueCertificates
 	fields := []string{
 		"once", "profile", "issuer", "names", "subject", "key_type", "csr", "generated", "spki", "revoke", "reason",
@@ -52,8 +52,8 @@ func (pg *Handlers) Table() kit.Table {
 			Path:       path,
 			Permission: may,
 			StepUp:     true,
-			Get:        pg.formPage(m),
-			Post:       pg.issue(m),
+			Get:        h.formPage(m),
+			Post:       h.issue(m),
 			Fields:     fields,
 			MaxForm:    kit.LongForm,
 		}
@@ -65,30 +65,30 @@ func (pg *Handlers) Table() kit.Table {
 			form("/console/certificates/new", modeNew),
 			form("/console/certificates/{serial}/renew", modeRenew),
 			form("/console/certificates/{serial}/reissue", modeReissue),
-			{Path: "/console/certificates/new/info", Permission: may, Post: pg.requestInfo, Fields: fields, MaxForm: kit.LongForm},
+			{Path: "/console/certificates/new/info", Permission: may, Post: h.requestInfo, Fields: fields, MaxForm: kit.LongForm},
 			{
 				Path:       "/console/certificates/new/ask",
 				Permission: may,
-				Post:       pg.submit,
+				Post:       h.submit,
 				Fields:     approvals.SubmitFields,
 				MaxForm:    kit.LongForm,
 			},
-			{Path: "/console/certificates/new/saved", Permission: may, Post: pg.keySaved, Fields: []string{"key"}},
-			{Path: "/console/certificates/{serial}/download", Permission: may, Get: pg.downloadPage},
-			{Path: "/console/certificate-requests/{id}", Permission: may, PartsPolled: true, Get: pg.requestPage},
+			{Path: "/console/certificates/new/saved", Permission: may, Post: h.keySaved, Fields: []string{"key"}},
+			{Path: "/console/certificates/{serial}/download", Permission: may, Get: h.downloadPage},
+			{Path: "/console/certificate-requests/{id}", Permission: may, PartsPolled: true, Get: h.requestPage},
 		},
 		Unlisted: []kit.MenuItem{{Text: "certificates.new", IsAction: true, AnyOf: []rbac.Permission{may}, To: urls.Issue.New()}},
 	}
 }
 
 // pathCertificate finds the end-entity certificate that the path names, if the user may issue another with its issuer and profile.
-func (pg *Handlers) pathCertificate(r *kit.Request) (*ca.Certificate, *x509.Certificate, error) {
+func (h *Handlers) pathCertificate(r *kit.Request) (*ca.Certificate, *x509.Certificate, error) {
 	none := kit.Failure{Status: http.StatusNotFound, Text: "error.noCertificate"}
 	if !urls.IsSerial(r.PathValue("serial")) {
 		return nil, nil, none
 	}
 
-	c, err := pg.RA.Inventory.Certificate(r.Context(), (&ca.Certificate{Serial: r.PathValue("serial")}).HexSerial())
+	c, err := h.RA.Inventory.Certificate(r.Context(), (&ca.Certificate{Serial: r.PathValue("serial")}).HexSerial())
 	if err != nil {
 		return nil, nil, err
 	}

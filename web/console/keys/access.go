@@ -47,8 +47,8 @@ type rules struct {
 	encryption kms.Policy
 }
 
-func (pg *Handlers) rulesOf(ctx context.Context, k keys.Key) (r rules, err error) {
-	set, err := pg.Keys.Policies.InForce(ctx)
+func (h *Handlers) rulesOf(ctx context.Context, k keys.Key) (r rules, err error) {
+	set, err := h.Keys.Policies.InForce(ctx)
 	if err != nil {
 		return r, err
 	}
@@ -70,12 +70,12 @@ func (pg *Handlers) rulesOf(ctx context.Context, k keys.Key) (r rules, err error
 }
 
 // signLines returns the command that signs with a key, if it signs files.
-func (pg *Handlers) signLines(ctx context.Context, v *kit.View, k keys.Key) ([]kit.Snippet, error) {
+func (h *Handlers) signLines(ctx context.Context, v *kit.View, k keys.Key) ([]kit.Snippet, error) {
 	if !signsFiles(k) || k.Is(audit.PurposeDigest) || k.State != keys.Usable {
 		return nil, nil
 	}
 
-	r, err := pg.rulesOf(ctx, k)
+	r, err := h.rulesOf(ctx, k)
 	if err != nil {
 		return nil, err
 	}
@@ -91,8 +91,8 @@ func (pg *Handlers) signLines(ctx context.Context, v *kit.View, k keys.Key) ([]k
 	return []kit.Snippet{v.Site.Shell.SignClient(line)}, nil
 }
 
-func (pg *Handlers) access(r *kit.Request, v *kit.View, k keys.Key, h head) (any, error) {
-	d := accessData{head: h}
+func (h *Handlers) access(r *kit.Request, v *kit.View, k keys.Key, top head) (any, error) {
+	d := accessData{head: top}
 	if !signsFiles(k) && !k.Encrypts() {
 		d.Indirect = v.Lang.Text("access.server")
 		if own := "access." + k.Purpose; v.Lang.Has(own) {
@@ -101,7 +101,7 @@ func (pg *Handlers) access(r *kit.Request, v *kit.View, k keys.Key, h head) (any
 		return d, nil
 	}
 
-	policy, err := pg.rulesOf(r.Context(), k)
+	policy, err := h.rulesOf(r.Context(), k)
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +110,7 @@ func (pg *Handlers) access(r *kit.Request, v *kit.View, k keys.Key, h head) (any
 		d.NoPolicy = v.Lang.Text("access.open." + policy.kind)
 	}
 
-	isOn := v.Site.Features.Has(pg.Keys.Purposes.Named(k.Purpose).Feature)
+	isOn := v.Site.Features.Has(h.Keys.Purposes.Named(k.Purpose).Feature)
 	if isOn && v.MayOn(rbac.WritePolicies, rbac.Resource{}) {
 		text := "access.write"
 		if policy.governed {
@@ -123,7 +123,7 @@ func (pg *Handlers) access(r *kit.Request, v *kit.View, k keys.Key, h head) (any
 		d.Edit = append(d.Edit, kit.ActionLink{Text: v.Lang.Text("access.history"), To: urls.Policies.Show(policy.kind, k.Name)})
 	}
 
-	principals, partial, err := pg.principals(r.Context(), v)
+	principals, partial, err := h.principals(r.Context(), v)
 	if err != nil {
 		return nil, err
 	}
@@ -146,10 +146,10 @@ func (pg *Handlers) access(r *kit.Request, v *kit.View, k keys.Key, h head) (any
 }
 
 // principals returns the users, the working service accounts and the roles of logins that the user may see.
-func (pg *Handlers) principals(ctx context.Context, v *kit.View) (all []admin.Principal, partial bool, err error) {
+func (h *Handlers) principals(ctx context.Context, v *kit.View) (all []admin.Principal, partial bool, err error) {
 	users, accounts := v.MayOn(rbac.ReadOfficers, rbac.Resource{}), v.MayOn(rbac.ReadServiceAccounts, rbac.Resource{})
 	if users {
-		history, err := pg.Approvals.UserLists(ctx)
+		history, err := h.Approvals.UserLists(ctx)
 		if err != nil {
 			return nil, false, err
 		}
@@ -159,7 +159,7 @@ func (pg *Handlers) principals(ctx context.Context, v *kit.View) (all []admin.Pr
 	}
 
 	if accounts {
-		serviceAccounts, err := pg.ServiceAccounts.List(ctx)
+		serviceAccounts, err := h.ServiceAccounts.List(ctx)
 		if err != nil {
 			return nil, false, err
 		}
@@ -175,7 +175,7 @@ func (pg *Handlers) principals(ctx context.Context, v *kit.View) (all []admin.Pr
 
 	logins := v.MayOn(rbac.ReadPolicies, rbac.Resource{})
 	if logins && v.Site.Features.Has(feature.Logins) {
-		set, err := pg.Keys.Policies.InForce(ctx)
+		set, err := h.Keys.Policies.InForce(ctx)
 		if err != nil {
 			return nil, false, err
 		}
@@ -242,8 +242,8 @@ func (r rules) inWords(v *kit.View) []kit.Row {
 		e.Rows = append(e.Rows, kit.Row{Name: v.Lang.Text("rule.context", kit.Sanitize(name, 64)), Value: kit.Verbatim(values)})
 	}
 
-	if h := p.Hours; h != nil {
-		v.AddRows(&e, "rule.hours", strings.TrimSpace(h.From+"–"+h.To+" UTC "+list(h.Days)))
+	if hours := p.Hours; hours != nil {
+		v.AddRows(&e, "rule.hours", strings.TrimSpace(hours.From+"–"+hours.To+" UTC "+list(hours.Days)))
 	}
 	if p.MaxSize > 0 {
 		v.AddRows(&e, "rule.maxSize", v.Lang.Text("octets", kit.Thousands(uint64(p.MaxSize))))

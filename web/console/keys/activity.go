@@ -82,9 +82,9 @@ func exportURL(k keys.Key, p activity.Period) urls.Path {
 	return urls.Keys.Act("activity-report", k.Name).With("from", p.From.String(), "to", p.To.String())
 }
 
-func (pg *Handlers) activity(r *kit.Request, v *kit.View, k keys.Key, h head) (any, error) {
+func (h *Handlers) activity(r *kit.Request, v *kit.View, k keys.Key, top head) (any, error) {
 	presets := []string{"today", "7d", "30d", "this-month", "last-month", "12m", "all"}
-	d := activityData{head: h, Periods: periodLinks(v, k, presets...)}
+	d := activityData{head: top, Periods: periodLinks(v, k, presets...)}
 	period, err := readPeriod(r, k)
 	if err != nil {
 		v.Reject("from", v.Lang.Text("activity.badPeriod"))
@@ -97,7 +97,7 @@ func (pg *Handlers) activity(r *kit.Request, v *kit.View, k keys.Key, h head) (a
 		}
 	}
 
-	report, err := pg.Keys.Activity.Report(r.Context(), k.Hashes(), period)
+	report, err := h.Keys.Activity.Report(r.Context(), k.Hashes(), period)
 	if err != nil {
 		return nil, err
 	}
@@ -142,8 +142,8 @@ func bars(v *kit.View, r activity.Report) []kit.Bar {
 }
 
 // activityReport is GET /console/keys/{name}/activity-report: the table as CSV, or to print.
-func (pg *Handlers) activityReport(w http.ResponseWriter, r *kit.Request) error {
-	k, _, err := pg.findKey(r, rbac.ReadKeys)
+func (h *Handlers) activityReport(w http.ResponseWriter, r *kit.Request) error {
+	k, _, err := h.findKey(r, rbac.ReadKeys)
 	if err != nil {
 		return err
 	}
@@ -152,7 +152,7 @@ func (pg *Handlers) activityReport(w http.ResponseWriter, r *kit.Request) error 
 		return kit.Failure{Status: http.StatusBadRequest, Text: "activity.badPeriod"}
 	}
 
-	report, err := pg.Keys.Activity.Report(r.Context(), k.Hashes(), period)
+	report, err := h.Keys.Activity.Report(r.Context(), k.Hashes(), period)
 	if err != nil {
 		return err
 	}

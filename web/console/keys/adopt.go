@@ -27,17 +27,17 @@ type adoptData struct {
 }
 
 // adoptPage is GET /console/keys/adopt.
-func (pg *Handlers) adoptPage(w http.ResponseWriter, r *kit.Request) error {
-	return pg.showAdopt(w, r, adoptData{})
+func (h *Handlers) adoptPage(w http.ResponseWriter, r *kit.Request) error {
+	return h.showAdopt(w, r, adoptData{})
 }
 
-func (pg *Handlers) showAdopt(w http.ResponseWriter, r *kit.Request, d adoptData) error {
+func (h *Handlers) showAdopt(w http.ResponseWriter, r *kit.Request, d adoptData) error {
 	v := r.View("keys", "adopt.title", nil)
-	for _, m := range pg.Cluster.HSMs() {
+	for _, m := range h.Cluster.HSMs() {
 		name := kit.Sanitize(m.Name, 64) // a valid name is unchanged
 		d.HSMs = append(d.HSMs, kit.Choice{Value: name, Text: name, Chosen: name == string(d.HSM)})
 	}
-	for _, name := range pg.Keys.Purposes.On(v.Site.Features).Listed() {
+	for _, name := range h.Keys.Purposes.On(v.Site.Features).Listed() {
 		d.Purposes = append(d.Purposes, kit.Choice{Value: name, Text: v.Label("purpose.", name)})
 	}
 	v.Data = d
@@ -45,21 +45,21 @@ func (pg *Handlers) showAdopt(w http.ResponseWriter, r *kit.Request, d adoptData
 }
 
 // adopt is POST /console/keys/adopt: without a name it looks at the key, with one it drafts the proposal.
-func (pg *Handlers) adopt(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) adopt(w http.ResponseWriter, r *kit.Request) error {
 	hsm, label, name := r.Fields.Get("member"), r.Fields.Get("label"), strings.TrimSpace(r.Fields.Get("name"))
 	id, err := hex.DecodeString(strings.TrimSpace(r.Fields.Get("cka_id")))
 	if err != nil || len(id) == 0 && label == "" {
 		return kit.Failure{Status: http.StatusUnprocessableEntity, Text: "error.whichKey"}
 	}
 
-	report, err := pg.Lifecycle.InspectKey(r.Context(), hsm, id, label)
+	report, err := h.Lifecycle.InspectKey(r.Context(), hsm, id, label)
 	if err != nil {
 		return kit.ClusterFailure(err)
 	}
 
 	hash := kit.SPKIHash(report.Object.SPKI)
 	if name != "" && len(report.Never) == 0 && (len(report.Weak) == 0 || r.Fields.Get("accept") == "yes") {
-		return pg.Drafts.Show(w, r, "keys", admin.AdoptKey, admin.AdoptParameters{
+		return h.Drafts.Show(w, r, "keys", admin.AdoptKey, admin.AdoptParameters{
 			Name:       name,
 			Purpose:    r.Fields.Get("purpose"),
 			Algorithm:  r.Fields.Get("algorithm"),
@@ -89,5 +89,5 @@ func (pg *Handlers) adopt(w http.ResponseWriter, r *kit.Request) error {
 		d.Never = append(d.Never, kit.Untrusted(s))
 	}
 
-	return pg.showAdopt(w, r, d)
+	return h.showAdopt(w, r, d)
 }

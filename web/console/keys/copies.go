@@ -45,7 +45,7 @@ type copiesData struct {
 	Exports   []auditlog.Row
 }
 
-func (pg *Handlers) copies(r *kit.Request, v *kit.View, k keys.Key, h head) (any, error) {
+func (h *Handlers) copies(r *kit.Request, v *kit.View, k keys.Key, top head) (any, error) {
 	number, _ := strconv.Atoi(r.URL.Query().Get("version")) // without one, the current version
 	shown, ok := k.Version(number)
 	if !ok {
@@ -53,7 +53,7 @@ func (pg *Handlers) copies(r *kit.Request, v *kit.View, k keys.Key, h head) (any
 	}
 
 	info := shown.Info
-	d := copiesData{head: h, ID: hex.EncodeToString(info.ID[:]), Origin: kit.Untrusted(info.Origin), Entry: info.CreationEntry}
+	d := copiesData{head: top, ID: hex.EncodeToString(info.ID[:]), Origin: kit.Untrusted(info.Origin), Entry: info.CreationEntry}
 	for _, one := range k.Versions {
 		to := urls.Keys.Tab("copies", k.Name).With("version", strconv.Itoa(one.Number))
 		d.Versions = append(d.Versions,
@@ -61,13 +61,13 @@ func (pg *Handlers) copies(r *kit.Request, v *kit.View, k keys.Key, h head) (any
 	}
 
 	var err error
-	if d.Held, err = pg.copyRows(r.Context(), v, info); err != nil {
+	if d.Held, err = h.copyRows(r.Context(), v, info); err != nil {
 		return nil, err
 	}
-	if d.Backups, err = pg.backupsOf(r.Context(), v, shown); err != nil {
+	if d.Backups, err = h.backupsOf(r.Context(), v, shown); err != nil {
 		return nil, err
 	}
-	if d.Exports, err = pg.exportsOf(r.Context(), v, shown.Hash()); err != nil {
+	if d.Exports, err = h.exportsOf(r.Context(), v, shown.Hash()); err != nil {
 		return nil, err
 	}
 
@@ -92,11 +92,11 @@ func (pg *Handlers) copies(r *kit.Request, v *kit.View, k keys.Key, h head) (any
 }
 
 // backupsOf names the backup HSMs that have a version, if the user may know.
-func (pg *Handlers) backupsOf(ctx context.Context, v *kit.View, version keys.Version) (names []kit.Untrusted, err error) {
+func (h *Handlers) backupsOf(ctx context.Context, v *kit.View, version keys.Version) (names []kit.Untrusted, err error) {
 	if !v.MayOn(rbac.ReadBackups, rbac.Resource{}) {
 		return nil, nil
 	}
-	tokens, err := pg.KeyBackups.BackupHolders(ctx, version.Info.ID)
+	tokens, err := h.KeyBackups.BackupHolders(ctx, version.Info.ID)
 	for _, name := range tokens {
 		names = append(names, kit.Untrusted(name))
 	}
@@ -104,7 +104,7 @@ func (pg *Handlers) backupsOf(ctx context.Context, v *kit.View, version keys.Ver
 }
 
 // copyRows asks the tokens what they show of a key.
-func (pg *Handlers) copyRows(ctx context.Context, v *kit.View, k hsmstore.KeyInfo) (out []copyRow, err error) {
+func (h *Handlers) copyRows(ctx context.Context, v *kit.View, k hsmstore.KeyInfo) (out []copyRow, err error) {
 	if k.State == hsmstore.KeyDestroyed {
 		return nil, nil
 	}
@@ -112,13 +112,13 @@ func (pg *Handlers) copyRows(ctx context.Context, v *kit.View, k hsmstore.KeyInf
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 
-	shows, err := pg.Lifecycle.Attributes(ctx, k.Name)
+	shows, err := h.Lifecycle.Attributes(ctx, k.Name)
 	if err != nil {
 		return nil, kit.ClusterFailure(err)
 	}
 
 	bad := map[string]string{}
-	for _, m := range pg.Cluster.HSMs() {
+	for _, m := range h.Cluster.HSMs() {
 		bad[m.Name] = m.Bad[k.ID]
 	}
 
@@ -171,6 +171,6 @@ func (row *copyRow) show(v *kit.View, s hsmstore.HSMAttributes) {
 }
 
 // repairKey is POST /console/keys/{name}/repair: it drafts the request.
-func (pg *Handlers) repairKey(w http.ResponseWriter, r *kit.Request) error {
-	return pg.Drafts.Show(w, r, "keys", admin.RepairKey, admin.RepairParameters{Name: r.PathValue("name"), HSM: r.Fields.Get("member")})
+func (h *Handlers) repairKey(w http.ResponseWriter, r *kit.Request) error {
+	return h.Drafts.Show(w, r, "keys", admin.RepairKey, admin.RepairParameters{Name: r.PathValue("name"), HSM: r.Fields.Get("member")})
 }

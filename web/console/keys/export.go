@@ -20,14 +20,14 @@ import (
 )
 
 // exportObstacle returns the key of a text that says why a version cannot be exported, or "".
-func (pg *Handlers) exportObstacle(k keys.Key, version keys.Version) string {
+func (h *Handlers) exportObstacle(k keys.Key, version keys.Version) string {
 	ofCA := protocol.IsCAPurpose(version.Info.Purpose)
 	switch {
-	case k.Internal(), k.Is(audit.PurposeSecret) && (k.Name == connect.AWSKey || pg.Usage.KeyInUse(version.ClusterKey) != ""):
+	case k.Internal(), k.Is(audit.PurposeSecret) && (k.Name == connect.AWSKey || h.Usage.KeyInUse(version.ClusterKey) != ""):
 		return "export-key.own"
 	case version.Info.Adopted != nil, k.Algorithm == keyalg.Ed25519, ofCA && version.Info.Confined:
 		return "export-key.confined"
-	case ofCA && !pg.ExportCAKeys:
+	case ofCA && !h.ExportCAKeys:
 		return "export-key.ofCA"
 	case k.MayExport(version) != nil, version.Info.ShownState() != hsmstore.KeyUsable:
 		return "export-key.stopped"
@@ -36,7 +36,7 @@ func (pg *Handlers) exportObstacle(k keys.Key, version keys.Version) string {
 	return ""
 }
 
-func (pg *Handlers) exportForm() kit.Form {
+func (h *Handlers) exportForm() kit.Form {
 	return kit.Form{
 		Path: "/console/keys/{name}/export", Permission: rbac.Propose, Page: "keys",
 		Title: "export-key.title", Lead: "export-key.lead", Button: "ask.draft", ButtonID: "draft",
@@ -44,12 +44,12 @@ func (pg *Handlers) exportForm() kit.Form {
 			{Name: "recipient", Label: "export-key.recipient", Hint: "export-key.recipientHint", Type: kit.Lines, Required: true},
 			kit.RequestReason,
 		},
-		Prepare: pg.prepareExport, Submit: pg.exportKey,
+		Prepare: h.prepareExport, Submit: h.exportKey,
 	}
 }
 
-func (pg *Handlers) prepareExport(r *kit.Request, v *kit.View, page *kit.FormPage) error {
-	k, version, err := pg.findKey(r, rbac.Propose)
+func (h *Handlers) prepareExport(r *kit.Request, v *kit.View, page *kit.FormPage) error {
+	k, version, err := h.findKey(r, rbac.Propose)
 	if err != nil {
 		return err
 	}
@@ -57,19 +57,19 @@ func (pg *Handlers) prepareExport(r *kit.Request, v *kit.View, page *kit.FormPag
 	page.Parent = urls.Keys.Show(k.Name)
 	page.Breadcrumb = kit.Untrusted(version.ClusterKey)
 	page.To = urls.Keys.Act("export", version.ClusterKey)
-	if page.Obstacle = pg.exportObstacle(k, version); page.Obstacle != "" {
+	if page.Obstacle = h.exportObstacle(k, version); page.Obstacle != "" {
 		return nil
 	}
 
-	for _, effect := range k.IfExported(pg.Keys.Purposes, version) {
+	for _, effect := range k.IfExported(h.Keys.Purposes, version) {
 		page.Impact = append(page.Impact, kit.Sanitize(v.Lang.Message(effect), kit.MaxRunes))
 	}
 	return nil
 }
 
 // exportKey drafts the request.
-func (pg *Handlers) exportKey(w http.ResponseWriter, r *kit.Request) error {
-	_, version, err := pg.findKey(r, rbac.Propose)
+func (h *Handlers) exportKey(w http.ResponseWriter, r *kit.Request) error {
+	_, version, err := h.findKey(r, rbac.Propose)
 	if err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func (pg *Handlers) exportKey(w http.ResponseWriter, r *kit.Request) error {
 	if p.WrappingKey = publicKeyIn(r.Fields.Get("recipient")); p.WrappingKey == nil {
 		return r.Reject("recipient", "export-key.badKey")
 	}
-	return r.Blame("recipient", pg.Drafts.Show(w, r, "keys", admin.ExportKey, p))
+	return r.Blame("recipient", h.Drafts.Show(w, r, "keys", admin.ExportKey, p))
 }
 
 // publicKeyIn returns the SPKI DER of a pasted public key or certificate, or nil.
@@ -96,11 +96,11 @@ func publicKeyIn(text string) []byte {
 }
 
 // exportsOf returns the entries by which some versions were exported, if the user may know.
-func (pg *Handlers) exportsOf(ctx context.Context, v *kit.View, versions ...[32]byte) ([]auditlog.Row, error) {
+func (h *Handlers) exportsOf(ctx context.Context, v *kit.View, versions ...[32]byte) ([]auditlog.Row, error) {
 	if !v.MayOn(rbac.ReadAuditLog, rbac.Resource{}) {
 		return nil, nil
 	}
-	return pg.Ledger.History(ctx, v, audit.Filter{Op: audit.OpKeyExport, Keys: versions, Events: true})
+	return h.Ledger.History(ctx, v, audit.Filter{Op: audit.OpKeyExport, Keys: versions, Events: true})
 }
 
 // exported returns what a request has exported; false if it is another request, or not done.
@@ -119,8 +119,8 @@ func reportExport(_ context.Context, v *kit.View, a *admin.Approval) (kit.Outcom
 }
 
 // wrappedKey is GET /console/exported-keys/{id}. Only the holder of the recipient's private key can open it.
-func (pg *Handlers) wrappedKey(w http.ResponseWriter, r *kit.Request) error {
-	a, err := pg.Approvals.Show(r.Context(), r.PathValue("id"))
+func (h *Handlers) wrappedKey(w http.ResponseWriter, r *kit.Request) error {
+	a, err := h.Approvals.Show(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
 	}

@@ -18,13 +18,13 @@ import (
 )
 
 // offered returns the purposes for which the forms make keys.
-func (pg *Handlers) offered(v *kit.View) feature.Purposes {
-	return pg.Keys.Purposes.On(v.Site.Features).InForm()
+func (h *Handlers) offered(v *kit.View) feature.Purposes {
+	return h.Keys.Purposes.On(v.Site.Features).InForm()
 }
 
 // offeredOrFirst returns the purpose of a name if it is offered, or else the first that is.
-func (pg *Handlers) offeredOrFirst(v *kit.View, name string) feature.Purpose {
-	offered := pg.offered(v)
+func (h *Handlers) offeredOrFirst(v *kit.View, name string) feature.Purpose {
+	offered := h.offered(v)
 	return offered[max(0, slices.IndexFunc(offered, func(p feature.Purpose) bool { return p.ID.String() == name }))]
 }
 
@@ -38,20 +38,20 @@ type newKeyData struct {
 }
 
 // newKeyPage is GET /console/keys/new. When the purpose changes, script asks for the list of algorithms.
-func (pg *Handlers) newKeyPage(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) newKeyPage(w http.ResponseWriter, r *kit.Request) error {
 	v, block := r.View("keys", "newkey.title", nil), ""
 	if r.Partial {
 		block = "algorithms"
 	}
-	v.Data = pg.newKeyForm(v, pg.offeredOrFirst(v, r.URL.Query().Get("purpose")))
+	v.Data = h.newKeyForm(v, h.offeredOrFirst(v, r.URL.Query().Get("purpose")))
 	return Bundle.ShowBlock(w, http.StatusOK, "newkey", block, v)
 }
 
-func (pg *Handlers) newKeyForm(v *kit.View, chosen feature.Purpose) newKeyData {
-	others := slices.Concat(chosen.Algorithms[1:], keys.PostQuantum(pg.Cluster.HSMs(), chosen.ID))
+func (h *Handlers) newKeyForm(v *kit.View, chosen feature.Purpose) newKeyData {
+	others := slices.Concat(chosen.Algorithms[1:], keys.PostQuantum(h.Cluster.HSMs(), chosen.ID))
 	recommended := keys.DisplayAlgorithm(chosen.ID.String(), chosen.Algorithms[0])
 	d := newKeyData{Default: recommended, Algorithms: kit.Choices(others, v.Sent("algorithm"))}
-	for _, p := range pg.offered(v) {
+	for _, p := range h.offered(v) {
 		name := p.ID.String()
 		choice := kit.Choice{Value: name, Text: v.Label("purpose.", name), Chosen: p.ID == chosen.ID}
 		switch p.ID {
@@ -66,34 +66,34 @@ func (pg *Handlers) newKeyForm(v *kit.View, chosen feature.Purpose) newKeyData {
 }
 
 // newName reads the name of a new key from a form, and rejects the field if no key can get it.
-func (pg *Handlers) newName(v *kit.View) string {
+func (h *Handlers) newName(v *kit.View) string {
 	name := strings.TrimSpace(v.Sent("name"))
 	switch {
 	case hsmconfig.CheckName("", name) != nil:
 		v.Reject("name", v.Lang.Text("newkey.badName"))
 	case slices.Contains([]string{"new", "live", "adopt", "import"}, name): // its page would be a different page
 		v.Reject("name", v.Lang.Text("newkey.reserved"))
-	case slices.ContainsFunc(pg.Cluster.Keys(), func(k hsmstore.KeyInfo) bool { return k.Name == name && k.State != hsmstore.KeyUnproved }):
+	case slices.ContainsFunc(h.Cluster.Keys(), func(k hsmstore.KeyInfo) bool { return k.Name == name && k.State != hsmstore.KeyUnproved }):
 		v.Reject("name", v.Lang.Text("newkey.taken", name))
 	}
 	return name
 }
 
 // newKey is POST /console/keys/new: it drafts the request.
-func (pg *Handlers) newKey(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) newKey(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("keys", "newkey.title", nil)
-	chosen := pg.offeredOrFirst(v, v.Sent("purpose"))
-	p := admin.KeyParameters{Name: pg.newName(v), Purpose: v.Sent("purpose"), Algorithm: cmp.Or(v.Sent("algorithm"), chosen.Algorithms[0])}
+	chosen := h.offeredOrFirst(v, v.Sent("purpose"))
+	p := admin.KeyParameters{Name: h.newName(v), Purpose: v.Sent("purpose"), Algorithm: cmp.Or(v.Sent("algorithm"), chosen.Algorithms[0])}
 	if v.FieldError("name") == nil {
-		if err := pg.draftKey(w, r, p); err == nil || !v.RejectFor("algorithm", err) {
+		if err := h.draftKey(w, r, p); err == nil || !v.RejectFor("algorithm", err) {
 			return err
 		}
 	}
-	v.Data = pg.newKeyForm(v, chosen)
+	v.Data = h.newKeyForm(v, chosen)
 	return Bundle.Show(w, http.StatusUnprocessableEntity, "newkey", v)
 }
 
-func (pg *Handlers) draftKey(w http.ResponseWriter, r *kit.Request, p admin.KeyParameters) error {
+func (h *Handlers) draftKey(w http.ResponseWriter, r *kit.Request, p admin.KeyParameters) error {
 	j, err := json.Marshal(p, json.Deterministic(true))
 	if err != nil {
 		return kit.InvalidRequest(err)
@@ -102,6 +102,6 @@ func (pg *Handlers) draftKey(w http.ResponseWriter, r *kit.Request, p admin.KeyP
 	if err != nil {
 		return kit.InvalidRequest(err)
 	}
-	return pg.Drafts.ShowEncoded(w, r, "keys", admin.GenerateKey,
+	return h.Drafts.ShowEncoded(w, r, "keys", admin.GenerateKey,
 		[]string{quorum.GenerateKeyAct(p.Name, p.Purpose, p.Algorithm, nil)}, parameters)
 }

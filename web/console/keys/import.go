@@ -29,38 +29,38 @@ type importData struct {
 }
 
 // importPurposes are the purposes of the keys that can be created here, and the purpose of a CA.
-func (pg *Handlers) importPurposes(v *kit.View) (out []audit.Purpose) {
-	for _, p := range pg.offered(v) {
+func (h *Handlers) importPurposes(v *kit.View) (out []audit.Purpose) {
+	for _, p := range h.offered(v) {
 		out = append(out, p.ID)
 	}
 	return append(out, audit.PurposeIssuer)
 }
 
 // sentPurpose returns the purpose that the form has chosen, or else code signing if it is offered.
-func (pg *Handlers) sentPurpose(v *kit.View) audit.Purpose {
-	for _, p := range pg.importPurposes(v) {
+func (h *Handlers) sentPurpose(v *kit.View) audit.Purpose {
+	for _, p := range h.importPurposes(v) {
 		if p.String() == v.Sent("purpose") {
 			return p
 		}
 	}
-	return pg.offeredOrFirst(v, audit.PurposeCode.String()).ID
+	return h.offeredOrFirst(v, audit.PurposeCode.String()).ID
 }
 
 // importPage is GET /console/keys/import.
-func (pg *Handlers) importPage(w http.ResponseWriter, r *kit.Request) error {
-	return pg.showImport(w, r.View("keys", "import.title", nil), http.StatusOK, hsmstore.ImportTerms{})
+func (h *Handlers) importPage(w http.ResponseWriter, r *kit.Request) error {
+	return h.showImport(w, r.View("keys", "import.title", nil), http.StatusOK, hsmstore.ImportTerms{})
 }
 
-func (pg *Handlers) showImport(w http.ResponseWriter, v *kit.View, status int, terms hsmstore.ImportTerms) error {
+func (h *Handlers) showImport(w http.ResponseWriter, v *kit.View, status int, terms hsmstore.ImportTerms) error {
 	d := importData{Session: kit.Untrusted(terms.Session), Hash: kit.Untrusted(terms.Hash)}
-	for _, m := range pg.Cluster.HSMs() {
+	for _, m := range h.Cluster.HSMs() {
 		if m.State == hsmstore.Up && m.Role == "" {
 			d.HSMs = append(d.HSMs, kit.Choices([]string{m.Name}, v.Sent("member"))...)
 		}
 	}
 
-	purpose := pg.sentPurpose(v)
-	for _, p := range pg.importPurposes(v) {
+	purpose := h.sentPurpose(v)
+	for _, p := range h.importPurposes(v) {
 		choice := kit.Choice{Value: p.String(), Text: v.Label("purpose.", p.String()), Chosen: p == purpose}
 		d.Purposes = append(d.Purposes, choice)
 		if choice.Chosen {
@@ -77,10 +77,10 @@ func (pg *Handlers) showImport(w http.ResponseWriter, v *kit.View, status int, t
 }
 
 // importKey is POST /console/keys/import: without a session it begins one, and with one it drafts the request.
-func (pg *Handlers) importKey(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) importKey(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("keys", "import.title", nil)
 	if v.Sent("session") == "" {
-		return pg.beginImport(w, r, v)
+		return h.beginImport(w, r, v)
 	}
 
 	wrapping, err := base64.StdEncoding.DecodeString(v.Sent("wrapping"))
@@ -90,40 +90,40 @@ func (pg *Handlers) importKey(w http.ResponseWriter, r *kit.Request) error {
 
 	terms := hsmstore.ImportTerms{Session: v.Sent("session"), Hash: v.Sent("hash"), WrappingKey: wrapping}
 	p := admin.ImportParameters{Session: terms.Session, Purpose: v.Sent("purpose"), Mechanism: hsmstore.ImportRSAAES}
-	p.Name = pg.newName(v)
-	if problem := readWrapped(v.Sent("wrapped"), pg.sentPurpose(v), &p); problem != "" {
+	p.Name = h.newName(v)
+	if problem := readWrapped(v.Sent("wrapped"), h.sentPurpose(v), &p); problem != "" {
 		v.Reject("wrapped", v.Lang.Text(problem))
 	}
 
 	if v.FieldError("name") == nil && v.FieldError("wrapped") == nil {
-		if err := pg.Drafts.Show(w, r, "keys", admin.ImportKey, p); err == nil || !v.RejectFor("wrapped", err) {
+		if err := h.Drafts.Show(w, r, "keys", admin.ImportKey, p); err == nil || !v.RejectFor("wrapped", err) {
 			return err
 		}
 	}
 
-	return pg.showImport(w, v, http.StatusUnprocessableEntity, terms)
+	return h.showImport(w, v, http.StatusUnprocessableEntity, terms)
 }
 
-func (pg *Handlers) beginImport(w http.ResponseWriter, r *kit.Request, v *kit.View) error {
-	if !slices.ContainsFunc(pg.Cluster.HSMs(), func(m hsmstore.HSMStatus) bool { return m.Name == v.Sent("member") }) {
+func (h *Handlers) beginImport(w http.ResponseWriter, r *kit.Request, v *kit.View) error {
+	if !slices.ContainsFunc(h.Cluster.HSMs(), func(m hsmstore.HSMStatus) bool { return m.Name == v.Sent("member") }) {
 		return kit.ErrBadForm
 	}
 
 	if v.Sent("restart") == "yes" {
-		if err := pg.Imports.CloseImport(); err != nil {
+		if err := h.Imports.CloseImport(); err != nil {
 			return kit.ClusterFailure(err)
 		}
 	}
 
-	terms, err := pg.Imports.OpenImport(r.Context(), v.Sent("member"))
+	terms, err := h.Imports.OpenImport(r.Context(), v.Sent("member"))
 	if err == nil {
-		return pg.showImport(w, v, http.StatusOK, terms)
+		return h.showImport(w, v, http.StatusOK, terms)
 	}
 	if err = kit.ClusterFailure(err); !v.RejectFor("member", err) {
 		return err
 	}
 
-	return pg.showImport(w, v, http.StatusUnprocessableEntity, hsmstore.ImportTerms{})
+	return h.showImport(w, v, http.StatusUnprocessableEntity, hsmstore.ImportTerms{})
 }
 
 // reportImport describes an import that is done. The key of a CA is of no use until the CA is adopted.

@@ -22,9 +22,9 @@ import (
 var errNoKey = kit.Failure{Status: http.StatusNotFound, Text: "error.noKey"}
 
 // findKey finds the key that the path names, and the version of that name, if the user has one of the given permissions on the key.
-func (pg *Handlers) findKey(r *kit.Request, anyOf ...rbac.Permission) (keys.Key, keys.Version, error) {
+func (h *Handlers) findKey(r *kit.Request, anyOf ...rbac.Permission) (keys.Key, keys.Version, error) {
 	name := r.PathValue("name")
-	k, err := pg.Keys.FindWith(r.Context(), r.Session.Principal, name, anyOf...)
+	k, err := h.Keys.FindWith(r.Context(), r.Session.Principal, name, anyOf...)
 	if refusal.Is(err, refusal.NoSuchItem) {
 		err = errNoKey
 	}
@@ -58,12 +58,12 @@ var tabs = []struct {
 }{{"overview", true}, {"versions", false}, {"access", true}, {"activity", false}, {"copies", false}}
 
 // tabContent returns the data of one tab.
-type tabContent func(r *kit.Request, v *kit.View, k keys.Key, h head) (any, error)
+type tabContent func(r *kit.Request, v *kit.View, k keys.Key, top head) (any, error)
 
 // tab is GET /console/keys/{name} and the tabs below it. The name of a later version leads to its key.
-func (pg *Handlers) tab(name string, content tabContent) kit.Handler {
+func (h *Handlers) tab(name string, content tabContent) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
-		k, _, err := pg.findKey(r, rbac.ReadKeys, rbac.SignDocuments)
+		k, _, err := h.findKey(r, rbac.ReadKeys, rbac.SignDocuments)
 		if err != nil {
 			return err
 		}
@@ -73,24 +73,24 @@ func (pg *Handlers) tab(name string, content tabContent) kit.Handler {
 
 		v := r.View("keys", "keys.title", nil)
 		v.Title = kit.Sanitize(k.Name, 64)
-		h := head{Name: kit.Untrusted(k.Name), Slug: k.Name, State: Badge(v, k), Reads: may(v, rbac.ReadKeys, k)}
-		h.Unsaved = slices.ContainsFunc(k.Versions, func(one keys.Version) bool { return one.State == keys.NeedsBackup })
+		top := head{Name: kit.Untrusted(k.Name), Slug: k.Name, State: Badge(v, k), Reads: may(v, rbac.ReadKeys, k)}
+		top.Unsaved = slices.ContainsFunc(k.Versions, func(one keys.Version) bool { return one.State == keys.NeedsBackup })
 
 		for _, t := range tabs {
-			if h.Reads || t.signers && signsFiles(k) {
-				h.Tabs = append(h.Tabs, kit.Tab{
+			if top.Reads || t.signers && signsFiles(k) {
+				top.Tabs = append(top.Tabs, kit.Tab{
 					Name: t.name, Text: v.Lang.Text("key.tab." + t.name), To: urls.Keys.Tab(t.name, k.Name), Current: t.name == name,
 				})
 			}
 		}
 
-		if !slices.ContainsFunc(h.Tabs, func(t kit.Tab) bool { return t.Current }) {
+		if !slices.ContainsFunc(top.Tabs, func(t kit.Tab) bool { return t.Current }) {
 			return errNoKey
 		}
-		if h.Acts, err = pg.headActs(r.Context(), v, k); err != nil {
+		if top.Acts, err = h.headActs(r.Context(), v, k); err != nil {
 			return err
 		}
-		if v.Data, err = content(r, v, k, h); err != nil {
+		if v.Data, err = content(r, v, k, top); err != nil {
 			return err
 		}
 
@@ -107,7 +107,7 @@ func signsFiles(k keys.Key) bool {
 }
 
 // headActs returns the buttons at the top of the page. The first is the main one.
-func (pg *Handlers) headActs(ctx context.Context, v *kit.View, k keys.Key) (acts []kit.ActionLink, err error) {
+func (h *Handlers) headActs(ctx context.Context, v *kit.View, k keys.Key) (acts []kit.ActionLink, err error) {
 	add := func(id, text string, to urls.Path) {
 		if v.Site.Serves(to) {
 			acts = append(acts, kit.ActionLink{ID: id, Text: v.Lang.Text(text), To: to, Main: len(acts) == 0})
@@ -129,7 +129,7 @@ func (pg *Handlers) headActs(ctx context.Context, v *kit.View, k keys.Key) (acts
 	if !may(v, rbac.Propose, k) || k.State == keys.Destroyed {
 		return acts, nil
 	}
-	if !v.Site.Features.Has(pg.Keys.Purposes.Named(k.Purpose).Feature) { // nothing new is set up for it
+	if !v.Site.Features.Has(h.Keys.Purposes.Named(k.Purpose).Feature) { // nothing new is set up for it
 		return acts, nil
 	}
 
@@ -143,11 +143,11 @@ func (pg *Handlers) headActs(ctx context.Context, v *kit.View, k keys.Key) (acts
 		}
 		add("connect", "connect.build", urls.Connect.New(use, k.Name))
 	}
-	if k.MayRotate(pg.Keys.Purposes) == nil {
+	if k.MayRotate(h.Keys.Purposes) == nil {
 		add("rotate-key", "rotate-key.button", urls.Keys.Act("rotate", k.Name))
 	}
 
-	issuers, err := pg.issuersOf(ctx, k)
+	issuers, err := h.issuersOf(ctx, k)
 	if len(issuers) > 0 && k.Is(audit.PurposeIssuer) {
 		add("rotate-key", "rotate-key.ca", urls.CAs.Act("rotate", issuers[0].Name))
 	}
@@ -156,11 +156,11 @@ func (pg *Handlers) headActs(ctx context.Context, v *kit.View, k keys.Key) (acts
 }
 
 // issuersOf returns the CAs that sign with a key, or whose OCSP responder does.
-func (pg *Handlers) issuersOf(ctx context.Context, k keys.Key) ([]ca.IssuerInfo, error) {
+func (h *Handlers) issuersOf(ctx context.Context, k keys.Key) ([]ca.IssuerInfo, error) {
 	if !k.Is(audit.PurposeIssuer, audit.PurposeOCSP) {
 		return nil, nil
 	}
-	all, err := pg.Registry.Issuers(ctx)
+	all, err := h.Registry.Issuers(ctx)
 	return slices.DeleteFunc(all, func(i ca.IssuerInfo) bool { return i.Key != k.Name && i.OCSP != k.Name }), err
 }
 
@@ -197,10 +197,10 @@ type overviewData struct {
 	More    urls.Path
 }
 
-func (pg *Handlers) overview(r *kit.Request, v *kit.View, k keys.Key, h head) (any, error) {
+func (h *Handlers) overview(r *kit.Request, v *kit.View, k keys.Key, top head) (any, error) {
 	ctx, current := r.Context(), k.InUse()
 	d := &overviewData{
-		head: h, Purpose: v.Label("purpose.", k.Purpose), Algorithm: algorithmOf(k), MayDescribe: may(v, rbac.ManageKeys, k),
+		head: top, Purpose: v.Label("purpose.", k.Purpose), Algorithm: algorithmOf(k), MayDescribe: may(v, rbac.ManageKeys, k),
 		Description: kit.Verbatim(k.Versions[0].Info.Description), More: urls.Ledger.Find(urls.LedgerFilter{Key: k.Name}),
 	}
 	if k.Is(audit.PurposeEncryption) {
@@ -210,7 +210,7 @@ func (pg *Handlers) overview(r *kit.Request, v *kit.View, k keys.Key, h head) (a
 		d.Witnesses = kit.Untrusted(strings.Join(w.Names(), ", "))
 		d.Quorum = w.Need
 	}
-	if k.MayRotate(pg.Keys.Purposes) == nil {
+	if k.MayRotate(h.Keys.Purposes) == nil {
 		d.Version = k.Current
 		d.Rotation = scheduleText(v, k)
 	}
@@ -228,20 +228,20 @@ func (pg *Handlers) overview(r *kit.Request, v *kit.View, k keys.Key, h head) (a
 		d.AWSID = blob.IDOf(k.Name).String()
 	}
 
-	created, err := pg.Ledger.Time(ctx, k.Versions[0].Info.CreationEntry)
+	created, err := h.Ledger.Time(ctx, k.Versions[0].Info.CreationEntry)
 	if err != nil {
 		return nil, err
 	}
 	d.Created = v.Timestamp(created)
 
-	if d.Lines, err = pg.signLines(ctx, v, k); err != nil {
+	if d.Lines, err = h.signLines(ctx, v, k); err != nil {
 		return nil, err
 	}
-	if !h.Reads {
+	if !top.Reads {
 		return d, nil
 	}
 
-	parts := []func(context.Context, *kit.View, keys.Key, *overviewData) error{pg.addUses, pg.addRelations, pg.addEnds, pg.addDisabling}
+	parts := []func(context.Context, *kit.View, keys.Key, *overviewData) error{h.addUses, h.addRelations, h.addEnds, h.addDisabling}
 	for _, add := range parts {
 		if err := add(ctx, v, k, d); err != nil {
 			return nil, err
@@ -254,10 +254,10 @@ func (pg *Handlers) overview(r *kit.Request, v *kit.View, k keys.Key, h head) (a
 
 func hasPublicKey(k keys.Key) bool { return !k.Is(audit.PurposeEncryption, audit.PurposeSecret) }
 
-func (pg *Handlers) addUses(ctx context.Context, v *kit.View, k keys.Key, d *overviewData) error {
+func (h *Handlers) addUses(ctx context.Context, v *kit.View, k keys.Key, d *overviewData) error {
 	const shownUsers = 3
 	today := activity.DayOf(k.At)
-	report, err := pg.Keys.Activity.Report(ctx, k.Hashes(), activity.Period{From: today - 29, To: today})
+	report, err := h.Keys.Activity.Report(ctx, k.Hashes(), activity.Period{From: today - 29, To: today})
 	if err != nil {
 		return err
 	}
@@ -266,13 +266,13 @@ func (pg *Handlers) addUses(ctx context.Context, v *kit.View, k keys.Key, d *ove
 	d.Total = totalText(v, report)
 	d.Users = useRows(v, users[:min(len(users), shownUsers)])
 	d.Periods = periodLinks(v, k, "7d", "last-month", "all")
-	last, err := pg.Keys.Activity.LastUses(ctx, k.Hashes())
+	last, err := h.Keys.Activity.LastUses(ctx, k.Hashes())
 	d.LastUse = lastUse(v, k, last)
 	return err
 }
 
-func (pg *Handlers) addRelations(ctx context.Context, v *kit.View, k keys.Key, d *overviewData) error {
-	issuers, err := pg.issuersOf(ctx, k)
+func (h *Handlers) addRelations(ctx context.Context, v *kit.View, k keys.Key, d *overviewData) error {
+	issuers, err := h.issuersOf(ctx, k)
 	if err != nil {
 		return err
 	}
@@ -286,16 +286,16 @@ func (pg *Handlers) addRelations(ctx context.Context, v *kit.View, k keys.Key, d
 	}
 
 	if k.State == keys.Destroyed {
-		if d.Backups, err = pg.backupsOf(ctx, v, k.InUse()); err != nil {
+		if d.Backups, err = h.backupsOf(ctx, v, k.InUse()); err != nil {
 			return err
 		}
 	}
 
-	if d.Exports, err = pg.exportsOf(ctx, v, k.Hashes()...); err != nil {
+	if d.Exports, err = h.exportsOf(ctx, v, k.Hashes()...); err != nil {
 		return err
 	}
 	if v.MayOn(rbac.ReadAuditLog, rbac.Resource{}) {
-		d.History, err = pg.Ledger.History(ctx, v, audit.Filter{Keys: k.Hashes(), Events: true})
+		d.History, err = h.Ledger.History(ctx, v, audit.Filter{Keys: k.Hashes(), Events: true})
 	}
 
 	return err
@@ -307,12 +307,12 @@ type disabling struct {
 	By, Why kit.Untrusted
 }
 
-func (pg *Handlers) addDisabling(ctx context.Context, v *kit.View, k keys.Key, d *overviewData) error {
+func (h *Handlers) addDisabling(ctx context.Context, v *kit.View, k keys.Key, d *overviewData) error {
 	if k.State != keys.Disabled || !v.MayOn(rbac.ReadAuditLog, rbac.Resource{}) {
 		return nil
 	}
 
-	rows, err := pg.Ledger.History(ctx, v, audit.Filter{Op: audit.OpKeyState, Keys: k.Hashes(), Events: true})
+	rows, err := h.Ledger.History(ctx, v, audit.Filter{Op: audit.OpKeyState, Keys: k.Hashes(), Events: true})
 	at := slices.IndexFunc(rows, func(row auditlog.Row) bool { return row.Action == v.Lang.Text("did.key-state.disabled") })
 	if at < 0 || len(rows[at].Notes) == 0 {
 		return err
@@ -328,8 +328,8 @@ func (pg *Handlers) addDisabling(ctx context.Context, v *kit.View, k keys.Key, d
 }
 
 // publicKey is GET /console/keys/{name}/public.pem: the public key of the version with this name in the cluster.
-func (pg *Handlers) publicKey(w http.ResponseWriter, r *kit.Request) error {
-	k, version, err := pg.findKey(r, rbac.ReadKeys, rbac.SignDocuments)
+func (h *Handlers) publicKey(w http.ResponseWriter, r *kit.Request) error {
+	k, version, err := h.findKey(r, rbac.ReadKeys, rbac.SignDocuments)
 	if err != nil {
 		return err
 	}
@@ -341,8 +341,8 @@ func (pg *Handlers) publicKey(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // openPGPKey is GET /console/keys/{name}/openpgp.asc.
-func (pg *Handlers) openPGPKey(w http.ResponseWriter, r *kit.Request) error {
-	k, _, err := pg.findKey(r, rbac.ReadKeys, rbac.SignDocuments)
+func (h *Handlers) openPGPKey(w http.ResponseWriter, r *kit.Request) error {
+	k, _, err := h.findKey(r, rbac.ReadKeys, rbac.SignDocuments)
 	if err != nil {
 		return err
 	}
@@ -350,7 +350,7 @@ func (pg *Handlers) openPGPKey(w http.ResponseWriter, r *kit.Request) error {
 		return errNoKey
 	}
 
-	armored, err := pg.OpenPGP.OpenPGPKey(r.Context(), k.Name, r.Session.Principal.Requester())
+	armored, err := h.OpenPGP.OpenPGPKey(r.Context(), k.Name, r.Session.Principal.Requester())
 	if err != nil {
 		return err
 	}

@@ -70,18 +70,18 @@ func (d listData) Search() string { return string(d.Query) }
 func (d listData) Other() bool { return !d.Internal }
 
 // list is GET /console/keys.
-func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error { return pg.showKeys(w, r, "") }
+func (h *Handlers) list(w http.ResponseWriter, r *kit.Request) error { return h.showKeys(w, r, "") }
 
 // listLive is GET /console/keys/live, which the page asks for automatically.
-func (pg *Handlers) listLive(w http.ResponseWriter, r *kit.Request) error {
-	return pg.showKeys(w, r, "live")
+func (h *Handlers) listLive(w http.ResponseWriter, r *kit.Request) error {
+	return h.showKeys(w, r, "live")
 }
 
-func (pg *Handlers) showKeys(w http.ResponseWriter, r *kit.Request, block string) (err error) {
+func (h *Handlers) showKeys(w http.ResponseWriter, r *kit.Request, block string) (err error) {
 	v := r.View("keys", "keys.title", nil)
 	query, internal := kit.Sanitize(strings.TrimSpace(r.URL.Query().Get("q")), 200), r.URL.Query().Get("internal")
 	d := listData{Query: kit.Untrusted(query), Internal: internal == "yes"}
-	d.Rows, err = Rows(r.Context(), v, pg.Keys, func(k keys.Key) bool {
+	d.Rows, err = Rows(r.Context(), v, h.Keys, func(k keys.Key) bool {
 		found := matches(v, k, query)
 		if found && k.Internal() && !d.Internal {
 			d.Hidden++
@@ -116,23 +116,23 @@ func matches(v *kit.View, k keys.Key, query string) bool {
 	return true
 }
 
-func (pg *Handlers) keysState(time.Time) string {
+func (h *Handlers) keysState(time.Time) string {
 	var b strings.Builder
-	for _, k := range pg.Cluster.Keys() {
+	for _, k := range h.Cluster.Keys() {
 		fmt.Fprintln(&b, k.Name, k.State, k.Members, k.Ready, k.Description)
 	}
 	return kit.StateDigest(b.String())
 }
 
 // findByName finds keys for Ctrl-K.
-func (pg *Handlers) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, err error) {
-	all, err := pg.Keys.List(ctx)
+func (h *Handlers) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, err error) {
+	all, err := h.Keys.List(ctx)
 	for _, k := range all {
 		if len(out) < kit.MaxHits && kit.Matches(k.Name, q) && may(v, rbac.ReadKeys, k) {
 			out = append(out, v.Hit("col.key", k.Name, urls.Keys.Show(k.Name)))
 		}
 
-		for _, act := range pg.actsOn(v, k) {
+		for _, act := range h.actsOn(v, k) {
 			hit, found := v.FindAction(q, "jump."+act+"Key", k.Name, urls.Keys.Act(act, k.Name))
 			if found && len(out) < kit.MaxHits {
 				out = append(out, hit)
@@ -143,9 +143,9 @@ func (pg *Handlers) findByName(ctx context.Context, v *kit.View, q string) (out 
 }
 
 // actsOn returns the operations that Ctrl-K offers for a key. Their pages say what stands in the way of each.
-func (pg *Handlers) actsOn(v *kit.View, k keys.Key) (acts []string) {
+func (h *Handlers) actsOn(v *kit.View, k keys.Key) (acts []string) {
 	mayAsk := v.Session.Principal.MaySome(rbac.Propose)
-	if mayAsk && k.MayRotate(pg.Keys.Purposes) == nil {
+	if mayAsk && k.MayRotate(h.Keys.Purposes) == nil {
 		acts = append(acts, "rotate")
 	}
 	if k.State == keys.Destroyed || !may(v, rbac.ReadKeys, k) {

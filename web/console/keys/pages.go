@@ -34,59 +34,59 @@ type Handlers struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Handlers) Table() kit.Table {
+func (h *Handlers) Table() kit.Table {
 	reason := []string{"reason"}
 	return kit.Table{
 		Bundle: Bundle,
 		Routes: []kit.Route{
-			{Path: "/console/keys", Permission: rbac.ReadKeys, Get: pg.list},
+			{Path: "/console/keys", Permission: rbac.ReadKeys, Get: h.list},
 			{
 				Path: "/console/keys/new", Permission: rbac.Propose,
-				Get: pg.newKeyPage, Post: pg.newKey, Fields: []string{"name", "purpose", "algorithm", "reason"},
+				Get: h.newKeyPage, Post: h.newKey, Fields: []string{"name", "purpose", "algorithm", "reason"},
 			},
-			{Path: "/console/keys/live", Permission: rbac.ReadKeys, Polled: true, Get: pg.listLive},
+			{Path: "/console/keys/live", Permission: rbac.ReadKeys, Polled: true, Get: h.listLive},
 			{
 				Path: "/console/keys/adopt", Permission: rbac.ManageHSM,
-				Get: kit.AlsoRequire(rbac.Propose, pg.adoptPage), Post: kit.AlsoRequire(rbac.Propose, pg.adopt),
+				Get: kit.AlsoRequire(rbac.Propose, h.adoptPage), Post: kit.AlsoRequire(rbac.Propose, h.adopt),
 				Fields: []string{"member", "label", "cka_id", "name", "purpose", "algorithm", "accept", "reason"},
 			},
 			{
 				Path: "/console/keys/import", Permission: rbac.ManageHSM,
-				Get: kit.AlsoRequire(rbac.Propose, pg.importPage), Post: kit.AlsoRequire(rbac.Propose, pg.importKey),
+				Get: kit.AlsoRequire(rbac.Propose, h.importPage), Post: kit.AlsoRequire(rbac.Propose, h.importKey),
 				Fields: []string{"member", "restart", "session", "hash", "wrapping", "wrapped", "name", "purpose", "reason"},
 			},
-			{Path: "/console/exported-keys/{id}", Permission: rbac.ReadApprovals, NoReturn: true, Get: pg.wrappedKey},
+			{Path: "/console/exported-keys/{id}", Permission: rbac.ReadApprovals, NoReturn: true, Get: h.wrappedKey},
 			// Users who sign with a key see these too. The handlers check the permissions on the key.
-			{Path: "/console/keys/{name}", Permission: kit.SignedIn, Get: pg.tab("overview", pg.overview)},
-			{Path: "/console/keys/{name}/access", Permission: kit.SignedIn, Get: pg.tab("access", pg.access)},
-			{Path: "/console/keys/{name}/public.pem", Permission: kit.SignedIn, Get: pg.publicKey},
-			{Path: "/console/keys/{name}/openpgp.asc", Permission: kit.SignedIn, Get: pg.openPGPKey, Feature: feature.Signing},
+			{Path: "/console/keys/{name}", Permission: kit.SignedIn, Get: h.tab("overview", h.overview)},
+			{Path: "/console/keys/{name}/access", Permission: kit.SignedIn, Get: h.tab("access", h.access)},
+			{Path: "/console/keys/{name}/public.pem", Permission: kit.SignedIn, Get: h.publicKey},
+			{Path: "/console/keys/{name}/openpgp.asc", Permission: kit.SignedIn, Get: h.openPGPKey, Feature: feature.Signing},
 
-			{Path: "/console/keys/{name}/versions", Permission: rbac.ReadKeys, Get: pg.tab("versions", pg.versions)},
-			{Path: "/console/keys/{name}/activity", Permission: rbac.ReadKeys, Get: pg.tab("activity", pg.activity)},
-			{Path: "/console/keys/{name}/activity-report", Permission: rbac.ReadKeys, NoReturn: true, Get: pg.activityReport},
-			{Path: "/console/keys/{name}/copies", Permission: rbac.ReadKeys, Get: pg.tab("copies", pg.copies)},
-			{Path: "/console/keys/{name}/describe", Permission: rbac.ManageKeys, Post: pg.describeKey, Fields: []string{"text"}},
-			{Path: "/console/keys/{name}/repair", Permission: rbac.Propose, Post: pg.repairKey, Fields: []string{"member", "reason"}},
-			pg.rotateForm().Route(),
-			pg.scheduleForm().Route(),
-			pg.exportForm().Route(),
+			{Path: "/console/keys/{name}/versions", Permission: rbac.ReadKeys, Get: h.tab("versions", h.versions)},
+			{Path: "/console/keys/{name}/activity", Permission: rbac.ReadKeys, Get: h.tab("activity", h.activity)},
+			{Path: "/console/keys/{name}/activity-report", Permission: rbac.ReadKeys, NoReturn: true, Get: h.activityReport},
+			{Path: "/console/keys/{name}/copies", Permission: rbac.ReadKeys, Get: h.tab("copies", h.copies)},
+			{Path: "/console/keys/{name}/describe", Permission: rbac.ManageKeys, Post: h.describeKey, Fields: []string{"text"}},
+			{Path: "/console/keys/{name}/repair", Permission: rbac.Propose, Post: h.repairKey, Fields: []string{"member", "reason"}},
+			h.rotateForm().Route(),
+			h.scheduleForm().Route(),
+			h.exportForm().Route(),
 			{
 				Path: "/console/keys/{name}/retire", Permission: rbac.Propose,
-				Get: pg.stopPage(keys.Retire, rbac.Propose), Post: pg.askToStop(keys.Retire), Fields: reason,
+				Get: h.stopPage(keys.Retire, rbac.Propose), Post: h.askToStop(keys.Retire), Fields: reason,
 			},
 			{
 				Path: "/console/keys/{name}/destroy", Permission: rbac.Propose,
-				Get: pg.stopPage(keys.Destroy, rbac.Propose), Post: pg.askToStop(keys.Destroy), Fields: reason,
+				Get: h.stopPage(keys.Destroy, rbac.Propose), Post: h.askToStop(keys.Destroy), Fields: reason,
 			},
 			{
 				Path: "/console/keys/{name}/disable", Permission: rbac.ManageKeys, Overlay: kit.Dialog, StepUp: true,
-				Get: pg.stopPage(keys.Disable, rbac.ManageKeys), Post: pg.switchKey(keys.Disable, keys.Manager.Disable),
+				Get: h.stopPage(keys.Disable, rbac.ManageKeys), Post: h.switchKey(keys.Disable, keys.Manager.Disable),
 				Fields: reason,
 			},
 			{
 				Path: "/console/keys/{name}/enable", Permission: rbac.ManageKeys, Overlay: kit.Dialog, StepUp: true,
-				Get: pg.stopPage(enable, rbac.ManageKeys), Post: pg.switchKey(enable, keys.Manager.Enable), Fields: reason,
+				Get: h.stopPage(enable, rbac.ManageKeys), Post: h.switchKey(enable, keys.Manager.Enable), Fields: reason,
 			},
 		},
 		Menu: []kit.MenuItem{{
@@ -98,8 +98,8 @@ func (pg *Handlers) Table() kit.Table {
 			{Text: "adopt.title", IsAction: true, AnyOf: []rbac.Permission{rbac.ManageHSM}, To: urls.Keys.Adopt()},
 			{Text: "newkey.title", IsAction: true, AnyOf: []rbac.Permission{rbac.Propose}, To: urls.Keys.New()},
 		},
-		Topics:     []kit.Topic{{Name: "keys", Permission: rbac.ReadKeys, State: pg.keysState}},
-		FindByName: pg.findByName,
+		Topics:     []kit.Topic{{Name: "keys", Permission: rbac.ReadKeys, State: h.keysState}},
+		FindByName: h.findByName,
 		Reporters:  map[string]kit.Reporter{admin.RotateKey: reportRotation, admin.ExportKey: reportExport, admin.ImportKey: reportImport},
 	}
 }

@@ -47,7 +47,7 @@ type ending struct {
 	Acts        []kit.ActionLink
 }
 
-func (pg *Handlers) addEnds(ctx context.Context, v *kit.View, k keys.Key, d *overviewData) error {
+func (h *Handlers) addEnds(ctx context.Context, v *kit.View, k keys.Key, d *overviewData) error {
 	if k.Internal() || k.State == keys.Destroyed {
 		return nil
 	}
@@ -70,19 +70,19 @@ func (pg *Handlers) addEnds(ctx context.Context, v *kit.View, k keys.Key, d *ove
 		return nil
 	}
 
-	obstacle := pg.exportObstacle(k, k.InUse())
+	obstacle := h.exportObstacle(k, k.InUse())
 	if obstacle != "" {
 		obstacle = v.Lang.Text(obstacle)
 	}
 	add("export", k.InUse().ClusterKey, obstacle)
 
-	obstacle, err := pg.destroyObstacle(ctx, v, k, k.InUse())
+	obstacle, err := h.destroyObstacle(ctx, v, k, k.InUse())
 	add("destroy", k.InUse().ClusterKey, obstacle)
 	return err
 }
 
 // destroyObstacle says why a version cannot be destroyed now, or returns "".
-func (pg *Handlers) destroyObstacle(ctx context.Context, v *kit.View, k keys.Key, version keys.Version) (string, error) {
+func (h *Handlers) destroyObstacle(ctx context.Context, v *kit.View, k keys.Key, version keys.Version) (string, error) {
 	if k.Internal() {
 		return v.Lang.Text("destroy-key.internal"), nil
 	}
@@ -90,7 +90,7 @@ func (pg *Handlers) destroyObstacle(ctx context.Context, v *kit.View, k keys.Key
 		return v.Lang.Text("destroy-key.versions"), nil
 	}
 
-	why := pg.Usage.KeyInUse(version.ClusterKey)
+	why := h.Usage.KeyInUse(version.ClusterKey)
 	switch {
 	case why == "":
 		return "", nil
@@ -100,7 +100,7 @@ func (pg *Handlers) destroyObstacle(ctx context.Context, v *kit.View, k keys.Key
 		return v.Lang.Message(why), nil
 	}
 
-	described, err := pg.Encryption.Show(ctx, k.Name)
+	described, err := h.Encryption.Show(ctx, k.Name)
 	if err != nil {
 		return "", err
 	}
@@ -134,20 +134,20 @@ type stopData struct {
 const shownUsers = 10
 
 // stopPage is GET /console/keys/{name}/disable, enable, retire and destroy.
-func (pg *Handlers) stopPage(act keys.Stop, needs rbac.Permission) kit.Handler {
+func (h *Handlers) stopPage(act keys.Stop, needs rbac.Permission) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
-		k, version, err := pg.findKey(r, needs)
+		k, version, err := h.findKey(r, needs)
 		if err != nil {
 			return err
 		}
 		if !offers(act, k, version) {
 			return kit.Redirect(w, urls.Keys.Show(k.Name))
 		}
-		return pg.showStop(w, r, r.View("keys", string(act)+"-key.title", nil), act, k, version)
+		return h.showStop(w, r, r.View("keys", string(act)+"-key.title", nil), act, k, version)
 	}
 }
 
-func (pg *Handlers) showStop(w http.ResponseWriter, r *kit.Request, v *kit.View, act keys.Stop, k keys.Key, one keys.Version) error {
+func (h *Handlers) showStop(w http.ResponseWriter, r *kit.Request, v *kit.View, act keys.Stop, k keys.Key, one keys.Version) error {
 	d := stopData{
 		Act: string(act) + "-key", Name: kit.Untrusted(k.Name), To: urls.Keys.Act(string(act), r.PathValue("name")),
 		Back: urls.Keys.Show(k.Name), Asks: act == keys.Retire || act == keys.Destroy,
@@ -157,7 +157,7 @@ func (pg *Handlers) showStop(w http.ResponseWriter, r *kit.Request, v *kit.View,
 	}
 
 	if act != enable {
-		impact, err := pg.Keys.Impact(r.Context(), r.Session.Principal, k, one, act)
+		impact, err := h.Keys.Impact(r.Context(), r.Session.Principal, k, one, act)
 		if err != nil {
 			return err
 		}
@@ -173,7 +173,7 @@ func (pg *Handlers) showStop(w http.ResponseWriter, r *kit.Request, v *kit.View,
 
 	switch act {
 	case keys.Destroy:
-		obstacle, err := pg.destroyObstacle(r.Context(), v, k, one)
+		obstacle, err := h.destroyObstacle(r.Context(), v, k, one)
 		if err != nil {
 			return err
 		}
@@ -202,22 +202,22 @@ func (pg *Handlers) showStop(w http.ResponseWriter, r *kit.Request, v *kit.View,
 }
 
 // switchKey is POST /console/keys/{name}/disable and enable.
-func (pg *Handlers) switchKey(act keys.Stop, do func(keys.Manager, context.Context, admin.Principal, string, string) error) kit.Handler {
+func (h *Handlers) switchKey(act keys.Stop, do func(keys.Manager, context.Context, admin.Principal, string, string) error) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
-		k, version, err := pg.findKey(r, rbac.ManageKeys)
+		k, version, err := h.findKey(r, rbac.ManageKeys)
 		if err != nil {
 			return err
 		}
 
 		reason, err := kit.RequiredReason(r)
 		if v := r.View("keys", string(act)+"-key.title", nil); err != nil && v.RejectFor("reason", err) {
-			return pg.showStop(w, r, v, act, k, version)
+			return h.showStop(w, r, v, act, k, version)
 		}
 
 		ctx, cancel := r.Detach()
 		defer cancel()
 
-		if err := do(pg.manager(), ctx, r.Session.Principal, r.PathValue("name"), reason); err != nil {
+		if err := do(h.manager(), ctx, r.Session.Principal, r.PathValue("name"), reason); err != nil {
 			return kit.ClusterFailure(err)
 		}
 
@@ -227,51 +227,51 @@ func (pg *Handlers) switchKey(act keys.Stop, do func(keys.Manager, context.Conte
 }
 
 // askToStop is POST /console/keys/{name}/retire and destroy: it drafts the request.
-func (pg *Handlers) askToStop(act keys.Stop) kit.Handler {
+func (h *Handlers) askToStop(act keys.Stop) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
-		k, version, err := pg.findKey(r, rbac.Propose)
+		k, version, err := h.findKey(r, rbac.Propose)
 		if err != nil {
 			return err
 		}
 
 		if act == keys.Destroy {
-			err = pg.Drafts.Show(w, r, "keys", admin.DestroyKey, admin.DestroyParameters{Name: version.ClusterKey, SPKI: version.SPKI})
+			err = h.Drafts.Show(w, r, "keys", admin.DestroyKey, admin.DestroyParameters{Name: version.ClusterKey, SPKI: version.SPKI})
 		} else {
-			err = pg.draftRetirement(w, r, k, version)
+			err = h.draftRetirement(w, r, k, version)
 		}
 
 		if v := r.View("keys", string(act)+"-key.title", nil); err != nil && v.RejectFor("reason", err) {
-			return pg.showStop(w, r, v, act, k, version)
+			return h.showStop(w, r, v, act, k, version)
 		}
 
 		return err
 	}
 }
 
-func (pg *Handlers) draftRetirement(w http.ResponseWriter, r *kit.Request, k keys.Key, version keys.Version) error {
-	set, err := pg.Keys.Policies.InForce(r.Context())
+func (h *Handlers) draftRetirement(w http.ResponseWriter, r *kit.Request, k keys.Key, version keys.Version) error {
+	set, err := h.Keys.Policies.InForce(r.Context())
 	if err != nil {
 		return err
 	}
 	encryption, _ := set.Find(kms.PolicyKind, k.Name)
-	action, parameters, err := k.Retire(pg.Keys.Purposes, version.Number, encryption.JSON)
+	action, parameters, err := k.Retire(h.Keys.Purposes, version.Number, encryption.JSON)
 	if err != nil {
 		return err
 	}
-	return pg.Drafts.Show(w, r, "keys", action, parameters)
+	return h.Drafts.Show(w, r, "keys", action, parameters)
 }
 
 // describeKey is POST /console/keys/{name}/describe. The description is informational only.
-func (pg *Handlers) describeKey(w http.ResponseWriter, r *kit.Request) error {
-	k, _, err := pg.findKey(r, rbac.ManageKeys)
+func (h *Handlers) describeKey(w http.ResponseWriter, r *kit.Request) error {
+	k, _, err := h.findKey(r, rbac.ManageKeys)
 	if err != nil {
 		return err
 	}
 	text := strings.TrimSpace(r.Fields.Get("text"))
-	if err := pg.manager().Describe(r.Context(), r.Session.Principal, k.Versions[0].ClusterKey, text); err != nil {
+	if err := h.manager().Describe(r.Context(), r.Session.Principal, k.Versions[0].ClusterKey, text); err != nil {
 		return kit.ClusterFailure(err)
 	}
 	return kit.Redirect(w, urls.Keys.Show(k.Name))
 }
 
-func (pg *Handlers) manager() keys.Manager { return keys.Manager{Keys: pg.Keys, Switch: pg.Lifecycle} }
+func (h *Handlers) manager() keys.Manager { return keys.Manager{Keys: h.Keys, Switch: h.Lifecycle} }

@@ -56,27 +56,27 @@ func scheduleText(v *kit.View, k keys.Key) string {
 	return v.Lang.Text("rotation.every", k.Schedule.EveryDays, v.Timestamp(due).Day, prepared)
 }
 
-func (pg *Handlers) versions(r *kit.Request, v *kit.View, k keys.Key, h head) (any, error) {
-	d := versionsData{head: h, Rotation: scheduleText(v, k)}
-	if err := k.MayRotate(pg.Keys.Purposes); err != nil {
+func (h *Handlers) versions(r *kit.Request, v *kit.View, k keys.Key, top head) (any, error) {
+	d := versionsData{head: top, Rotation: scheduleText(v, k)}
+	if err := k.MayRotate(h.Keys.Purposes); err != nil {
 		d.Rotation = v.Lang.Refusal(refusal.As(err))
 	} else if may(v, rbac.Propose, k) && k.State != keys.Destroyed {
 		d.Schedule = []kit.ActionLink{{ID: "schedule", Text: v.Lang.Text("schedule.button"), To: urls.Keys.Act("schedule", k.Name)}}
 	}
 
-	last, err := pg.Keys.Activity.LastUses(r.Context(), k.Hashes())
+	last, err := h.Keys.Activity.LastUses(r.Context(), k.Hashes())
 	if err != nil {
 		return nil, err
 	}
 
 	for _, one := range slices.Backward(k.Versions) {
-		created, err := pg.Ledger.Time(r.Context(), one.Info.CreationEntry)
+		created, err := h.Ledger.Time(r.Context(), one.Info.CreationEntry)
 		if err != nil {
 			return nil, err
 		}
 		d.Rows = append(d.Rows, versionRow{
 			Number: one.Number, Name: kit.Untrusted(one.ClusterKey), State: v.KeyState(one.State), Created: v.Timestamp(created),
-			LastUse: v.Timestamp(last[one.Hash()]), Starts: v.Timestamp(one.Starts), Links: pg.versionLinks(v, k, one),
+			LastUse: v.Timestamp(last[one.Hash()]), Starts: v.Timestamp(one.Starts), Links: h.versionLinks(v, k, one),
 		})
 	}
 
@@ -84,7 +84,7 @@ func (pg *Handlers) versions(r *kit.Request, v *kit.View, k keys.Key, h head) (a
 	return d, nil
 }
 
-func (pg *Handlers) versionLinks(v *kit.View, k keys.Key, one keys.Version) (links []kit.ActionLink) {
+func (h *Handlers) versionLinks(v *kit.View, k keys.Key, one keys.Version) (links []kit.ActionLink) {
 	add := func(offered bool, text string, to urls.Path) {
 		if offered {
 			links = append(links, kit.ActionLink{Text: v.Lang.Text(text), To: to})
@@ -95,7 +95,7 @@ func (pg *Handlers) versionLinks(v *kit.View, k keys.Key, one keys.Version) (lin
 	add(hasPublicKey(k), "version.public", urls.Keys.Act("public.pem", one.ClusterKey))
 	add(k.Is(audit.PurposeEncryption) && one.Number < k.Current && v.MayOn(rbac.ReadAuditLog, rbac.Resource{}),
 		"version.pending", urls.Encryption.Pending(k.Name, one.Number, 0))
-	add(asks && several && pg.exportObstacle(k, one) == "", "export-key.button", urls.Keys.Act("export", one.ClusterKey))
+	add(asks && several && h.exportObstacle(k, one) == "", "export-key.button", urls.Keys.Act("export", one.ClusterKey))
 	add(asks && offers(keys.Retire, k, one), "retire-key.button", urls.Keys.Act("retire", one.ClusterKey))
 
 	stopped := k.State != keys.Usable || one.State == keys.Retired
@@ -107,18 +107,18 @@ func (pg *Handlers) versionLinks(v *kit.View, k keys.Key, one keys.Version) (lin
 // allHSMs is shown for a key whose new versions would stay on some HSMs.
 var allHSMs = kit.Input{Name: "all_hsms", ID: "all-hsms", Type: kit.Checkbox}
 
-func (pg *Handlers) rotateForm() kit.Form {
+func (h *Handlers) rotateForm() kit.Form {
 	return kit.Form{
 		Path: "/console/keys/{name}/rotate", Permission: rbac.Propose, Page: "keys",
 		Title: "rotate-key.title", Lead: "rotate-key.lead", Button: "ask.draft", ButtonID: "draft",
-		Inputs: []kit.Input{allHSMs, kit.RequestReason}, Prepare: pg.prepareRotate,
+		Inputs: []kit.Input{allHSMs, kit.RequestReason}, Prepare: h.prepareRotate,
 		Submit: func(w http.ResponseWriter, r *kit.Request) error {
-			return r.Blame("reason", pg.draftRotation(w, r, keys.Options{Now: true}))
+			return r.Blame("reason", h.draftRotation(w, r, keys.Options{Now: true}))
 		},
 	}
 }
 
-func (pg *Handlers) scheduleForm() kit.Form {
+func (h *Handlers) scheduleForm() kit.Form {
 	return kit.Form{
 		Path: "/console/keys/{name}/schedule", Permission: rbac.Propose, Page: "keys",
 		Title: "schedule-key.title", Lead: "schedule.lead", Button: "ask.draft", ButtonID: "draft",
@@ -128,20 +128,20 @@ func (pg *Handlers) scheduleForm() kit.Form {
 			{Name: "now", Label: "schedule.now", Type: kit.Checkbox},
 			allHSMs, kit.RequestReason,
 		},
-		Prepare: pg.prepareSchedule, Submit: pg.schedule,
+		Prepare: h.prepareSchedule, Submit: h.schedule,
 	}
 }
 
 // prepareRotation fills in what the two forms share. It returns the key, and the plan of rotating it now.
-func (pg *Handlers) prepareRotation(r *kit.Request, v *kit.View, page *kit.FormPage) (keys.Key, keys.Rotation, error) {
-	k, _, err := pg.findKey(r, rbac.Propose)
+func (h *Handlers) prepareRotation(r *kit.Request, v *kit.View, page *kit.FormPage) (keys.Key, keys.Rotation, error) {
+	k, _, err := h.findKey(r, rbac.Propose)
 	if err != nil {
 		return k, keys.Rotation{}, err
 	}
 
 	page.Parent = urls.Keys.Tab("versions", k.Name)
 	page.Breadcrumb = kit.Untrusted(k.Name)
-	plan, err := k.Plan(pg.Keys.Purposes, keys.Options{Now: true})
+	plan, err := k.Plan(h.Keys.Purposes, keys.Options{Now: true})
 	if err != nil { // that tab says how the key is replaced
 		page.Redirect = page.Parent
 	}
@@ -153,22 +153,22 @@ func (pg *Handlers) prepareRotation(r *kit.Request, v *kit.View, page *kit.FormP
 	return k, plan, nil
 }
 
-func (pg *Handlers) prepareRotate(r *kit.Request, v *kit.View, page *kit.FormPage) error {
-	k, plan, err := pg.prepareRotation(r, v, page)
+func (h *Handlers) prepareRotate(r *kit.Request, v *kit.View, page *kit.FormPage) error {
+	k, plan, err := h.prepareRotation(r, v, page)
 	if err != nil || page.Redirect != "" {
 		return err
 	}
 
 	page.Parent = urls.Keys.Show(k.Name)
 	page.Alternatives = []kit.ActionLink{{Text: v.Lang.Text("schedule.button"), To: urls.Keys.Act("schedule", k.Name)}}
-	for _, line := range plan.Describe(pg.Keys.Purposes) {
+	for _, line := range plan.Describe(h.Keys.Purposes) {
 		page.Notes = append(page.Notes, kit.Verbatim(v.Lang.Message(line)))
 	}
 	return nil
 }
 
-func (pg *Handlers) prepareSchedule(r *kit.Request, v *kit.View, page *kit.FormPage) error {
-	k, _, err := pg.prepareRotation(r, v, page)
+func (h *Handlers) prepareSchedule(r *kit.Request, v *kit.View, page *kit.FormPage) error {
+	k, _, err := h.prepareRotation(r, v, page)
 	if err != nil {
 		return err
 	}
@@ -182,7 +182,7 @@ func (pg *Handlers) prepareSchedule(r *kit.Request, v *kit.View, page *kit.FormP
 }
 
 // schedule drafts the request for a schedule. Without a period, it ends the schedule and prepares nothing.
-func (pg *Handlers) schedule(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) schedule(w http.ResponseWriter, r *kit.Request) error {
 	every, err := readCount(r, "every", versions.MaxDays)
 	if err != nil {
 		return err
@@ -196,7 +196,7 @@ func (pg *Handlers) schedule(w http.ResponseWriter, r *kit.Request) error {
 	if every > 0 {
 		options.Ahead = &ahead
 	}
-	return r.Blame("every", pg.draftRotation(w, r, options))
+	return r.Blame("every", h.draftRotation(w, r, options))
 }
 
 // readCount reads a field with a number from 0 to most. An empty field is 0.
@@ -208,18 +208,18 @@ func readCount(r *kit.Request, field string, most int) (int, error) {
 	return n, nil
 }
 
-func (pg *Handlers) draftRotation(w http.ResponseWriter, r *kit.Request, options keys.Options) error {
-	k, _, err := pg.findKey(r, rbac.Propose)
+func (h *Handlers) draftRotation(w http.ResponseWriter, r *kit.Request, options keys.Options) error {
+	k, _, err := h.findKey(r, rbac.Propose)
 	if err != nil {
 		return err
 	}
 
 	options.AllHSMs = r.Fields.Get(allHSMs.Name) == "yes"
-	plan, err := k.Plan(pg.Keys.Purposes, options)
+	plan, err := k.Plan(h.Keys.Purposes, options)
 	if err != nil {
 		return err
 	}
-	return pg.Drafts.Show(w, r, "keys", admin.RotateKey, plan)
+	return h.Drafts.Show(w, r, "keys", admin.RotateKey, plan)
 }
 
 // reportRotation describes a rotation that is done.

@@ -10,7 +10,7 @@ import (
 	"chancery/admin"
 	"chancery/api/rbac"
 	"chancery/audit"
-	"chancery/ca/answer"
+	"chancery/ca/clienterror"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
 )
@@ -57,13 +57,13 @@ func AsFailure(err error) Failure {
 		return failureOf(denial)
 	}
 
-	told := answer.For(err)
+	told := clienterror.For(err)
 	switch {
-	case told.Class == answer.NotFound:
+	case told.Class == clienterror.NotFound:
 		return ErrNotFound
-	case told.Class == answer.Incomplete:
+	case told.Class == clienterror.Incomplete:
 		return ErrBadForm
-	case told.Class == answer.Conflict:
+	case told.Class == clienterror.Conflict:
 		return Failure{Status: told.Status(), Text: "error.refused", Detail: Untrusted(told.Message)}
 	case errors.Is(err, audit.ErrDiskFull): // its page says that waiting alone does not help
 		return Failure{Status: told.Status(), Text: "error.diskFull", RetryAfter: told.RetryAfter()}
@@ -90,7 +90,7 @@ func failureOf(refused *refusal.Error) Failure {
 		}
 		return Failure{Status: http.StatusNotFound, Text: "error.noCertificate"}
 	case refusal.IssuerUnavailable:
-		return Failure{Status: http.StatusServiceUnavailable, Text: "error.busy", RetryAfter: answer.Unavailable.RetryAfter()}
+		return Failure{Status: http.StatusServiceUnavailable, Text: "error.busy", RetryAfter: clienterror.Unavailable.RetryAfter()}
 	case refusal.Unpublished:
 		return with(http.StatusConflict, "error.unpublished")
 	case refusal.NoSuchItem:

@@ -16,7 +16,7 @@ import (
 //
 //	kit.Form{
 //		Path: "/console/machines/renew", Permission: rbac.Propose, Page: "machines", Parent: urls.ServiceAccounts.List(), LinkID: "renew",
-//		Title: "renew.title", Explanation: "renew.means", Inputs: []kit.Input{kit.RequestReason}, Submit: pg.renew,
+//		Title: "renew.title", Explanation: "renew.means", Inputs: []kit.Input{kit.RequestReason}, Submit: h.renew,
 //	}.Route()
 type Form struct {
 	// These have the same meaning as in a [Route].

@@ -29,15 +29,15 @@ type Handlers struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Handlers) Table() kit.Table {
+func (h *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
 			{
 				Path: "/console/cli", Permission: kit.SignedIn, StepUp: true,
-				Get: codePage, Post: pg.decide, Fields: []string{"code", "confirm", "deny"},
+				Get: codePage, Post: h.decide, Fields: []string{"code", "confirm", "deny"},
 			},
-			{Path: "/console/logins", Permission: kit.SignedIn, Get: pg.list, Post: pg.revoke, Fields: []string{"id"}},
+			{Path: "/console/logins", Permission: kit.SignedIn, Get: h.list, Post: h.revoke, Fields: []string{"id"}},
 		},
 		Unlisted: []kit.MenuItem{
 			{Text: "logins.title", To: urls.Logins.List()},
@@ -64,8 +64,8 @@ type reviewData struct {
 }
 
 // decide is POST /console/cli: it shows what a code asks for, and then confirms or denies the login that was shown.
-func (pg *Handlers) decide(w http.ResponseWriter, r *kit.Request) error {
-	if !pg.guesses.Take(r.Addr(), time.Now(), guessRate) {
+func (h *Handlers) decide(w http.ResponseWriter, r *kit.Request) error {
+	if !h.guesses.Take(r.Addr(), time.Now(), guessRate) {
 		return kit.Failure{Status: http.StatusTooManyRequests, Text: "error.busy", RetryAfter: 1}
 	}
 
@@ -73,22 +73,22 @@ func (pg *Handlers) decide(w http.ResponseWriter, r *kit.Request) error {
 	defer cancel()
 
 	v := r.View("account", "login.title", nil)
-	one, err := pg.Logins.Waiting(ctx, r.Fields.Get("code"))
+	one, err := h.Logins.Waiting(ctx, r.Fields.Get("code"))
 
 	outcome := ""
 	switch {
 	case err != nil:
 	case r.Fields.Get("deny") == one.ID:
 		outcome = "login.denied"
-		err = pg.Logins.Deny(ctx, one, r.Session.Principal)
+		err = h.Logins.Deny(ctx, one, r.Session.Principal)
 	case r.Fields.Get("confirm") == one.ID:
 		outcome = "login.confirmed"
-		err = pg.Logins.Confirm(ctx, one, r.Session.Session)
+		err = h.Logins.Confirm(ctx, one, r.Session.Session)
 	default:
 		return bundle.Show(w, http.StatusOK, "review", v.With(review(r, v, one)))
 	}
 	if errors.Is(err, logins.ErrUnknown) {
-		pg.Recorder.Refused(audit.Refusal{Kind: "console:login-code", Detail: "unknown code", Client: r.ClientAddr()})
+		h.Recorder.Refused(audit.Refusal{Kind: "console:login-code", Detail: "unknown code", Client: r.ClientAddr()})
 		v.Reject("code", v.Lang.Text("login.unknown"))
 		return bundle.Show(w, http.StatusUnprocessableEntity, "code", v)
 	}
@@ -118,8 +118,8 @@ type row struct {
 }
 
 // list is GET /console/logins.
-func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
-	all, err := pg.Logins.List(r.Context(), r.Session.Principal)
+func (h *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
+	all, err := h.Logins.List(r.Context(), r.Session.Principal)
 	if err != nil {
 		return err
 	}
@@ -138,10 +138,10 @@ func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // revoke is POST /console/logins.
-func (pg *Handlers) revoke(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) revoke(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
-	if err := pg.Logins.Revoke(ctx, r.Session.Principal, r.Fields.Get("id"), ""); err != nil {
+	if err := h.Logins.Revoke(ctx, r.Session.Principal, r.Fields.Get("id"), ""); err != nil {
 		return err
 	}
 	return kit.Redirect(w, urls.Logins.List())

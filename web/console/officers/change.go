@@ -10,16 +10,16 @@ import (
 	"chancery/web/console/kit"
 )
 
-func (pg *Handlers) draftUserList(w http.ResponseWriter, r *kit.Request, parameters []byte) error {
+func (h *Handlers) draftUserList(w http.ResponseWriter, r *kit.Request, parameters []byte) error {
 	acts, err := admin.UserListActs(parameters)
 	if err != nil {
 		return kit.InvalidRequest(err)
 	}
-	return pg.Drafts.ShowEncoded(w, r, "officers", quorum.ChangeUserList, acts, parameters)
+	return h.Drafts.ShowEncoded(w, r, "officers", quorum.ChangeUserList, acts, parameters)
 }
 
 // draftChange drafts the user list that edit makes of the user list in force.
-func (pg *Handlers) draftChange(w http.ResponseWriter, r *kit.Request, edit func(next *quorum.UserList) error) error {
+func (h *Handlers) draftChange(w http.ResponseWriter, r *kit.Request, edit func(next *quorum.UserList) error) error {
 	now := r.Session.UserList
 	next := now.Successor()
 	err := edit(&next)
@@ -35,12 +35,12 @@ func (pg *Handlers) draftChange(w http.ResponseWriter, r *kit.Request, edit func
 		return err
 	}
 
-	return pg.draftUserList(w, r, parameters)
+	return h.draftUserList(w, r, parameters)
 }
 
 // removeOfficer is POST /console/officers/remove: it drafts the user list without a user.
-func (pg *Handlers) removeOfficer(w http.ResponseWriter, r *kit.Request) error {
-	return pg.draftChange(w, r, func(next *quorum.UserList) error {
+func (h *Handlers) removeOfficer(w http.ResponseWriter, r *kit.Request) error {
+	return h.draftChange(w, r, func(next *quorum.UserList) error {
 		name, n := r.Fields.Get("name"), len(next.Officers)
 		next.Officers = slices.DeleteFunc(next.Officers, func(o quorum.Officer) bool { return o.Name == name })
 		if len(next.Officers) == n {
@@ -61,14 +61,14 @@ type rolesPageData struct {
 }
 
 // rolesPage is GET /console/officers/roles.
-func (pg *Handlers) rolesPage(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) rolesPage(w http.ResponseWriter, r *kit.Request) error {
 	o, ok := r.Session.UserList.Officer(r.URL.Query().Get("name"))
 	if !ok {
 		return kit.ErrNotFound
 	}
 
 	v := r.View("officers", "roles.title", nil)
-	form, err := NewRolesForm(r.Context(), pg.Core, v, admin.PrincipalOf(r.Session.UserList, o).Assignments)
+	form, err := NewRolesForm(r.Context(), h.Core, v, admin.PrincipalOf(r.Session.UserList, o).Assignments)
 	if err != nil {
 		return err
 	}
@@ -76,8 +76,8 @@ func (pg *Handlers) rolesPage(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // changeRoles is POST /console/officers/roles.
-func (pg *Handlers) changeRoles(w http.ResponseWriter, r *kit.Request) error {
-	return pg.draftChange(w, r, func(next *quorum.UserList) error {
+func (h *Handlers) changeRoles(w http.ResponseWriter, r *kit.Request) error {
+	return h.draftChange(w, r, func(next *quorum.UserList) error {
 		name := r.Fields.Get("name")
 		i := slices.IndexFunc(next.Officers, func(o quorum.Officer) bool { return o.Name == name })
 		if i < 0 {

@@ -14,8 +14,8 @@ import (
 )
 
 // export is GET /console/officers/export: every officer of every user list version, newest first.
-func (pg *Handlers) export(w http.ResponseWriter, r *kit.Request) error {
-	h, err := pg.Approvals.UserLists(r.Context())
+func (h *Handlers) export(w http.ResponseWriter, r *kit.Request) error {
+	userLists, err := h.Approvals.UserLists(r.Context())
 	if err != nil {
 		return err
 	}
@@ -28,8 +28,8 @@ func (pg *Handlers) export(w http.ResponseWriter, r *kit.Request) error {
 			"tag.125", "officers.since", "officers.approvers", "need.quorum", "col.name", "officer.roles", "officer.votes", "officer.keys",
 		},
 		Rows: func(ctx context.Context, add func(...string) bool) error {
-			for _, c := range slices.Backward(append([]quorum.UserListChange{{UserList: h.Base}}, h.Changes...)) {
-				since, err := pg.Ledger.Time(ctx, c.Leaf) // user lists of an earlier audit log count from this log's first entry
+			for _, c := range slices.Backward(append([]quorum.UserListChange{{UserList: userLists.Base}}, userLists.Changes...)) {
+				since, err := h.Ledger.Time(ctx, c.Leaf) // user lists of an earlier audit log count from this log's first entry
 				if err != nil {
 					return err
 				}

@@ -23,9 +23,9 @@ type inviteData struct {
 }
 
 // invitePage is GET /console/officers/invite.
-func (pg *Handlers) invitePage(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) invitePage(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("officers", "invite.title", nil)
-	form, err := NewRolesForm(r.Context(), pg.Core, v, nil)
+	form, err := NewRolesForm(r.Context(), h.Core, v, nil)
 	if err != nil {
 		return err
 	}
@@ -33,7 +33,7 @@ func (pg *Handlers) invitePage(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // invite is POST /console/officers/invite. The link is shown only in this response.
-func (pg *Handlers) invite(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) invite(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
@@ -45,7 +45,7 @@ func (pg *Handlers) invite(w http.ResponseWriter, r *kit.Request) error {
 	var secret string
 	var e admin.Enrolment
 	if err == nil {
-		secret, e, err = pg.Enrolments.Open(ctx, name, roles, r.Session.Principal.Requester(), 0)
+		secret, e, err = h.Enrolments.Open(ctx, name, roles, r.Session.Principal.Requester(), 0)
 		var denial *refusal.Error
 		if err != nil && !errors.As(err, &denial) {
 			return err
@@ -56,13 +56,13 @@ func (pg *Handlers) invite(w http.ResponseWriter, r *kit.Request) error {
 	}
 	if err != nil {
 		d.Problem = kit.Untrusted(err.Error())
-		if d.Roles, err = NewRolesForm(ctx, pg.Core, v, roles); err != nil {
+		if d.Roles, err = NewRolesForm(ctx, h.Core, v, roles); err != nil {
 			return err
 		}
 		return Bundle.Show(w, http.StatusUnprocessableEntity, "invite", v.With(d))
 	}
 
-	_, origins, err := pg.Enrolments.RP(ctx)
+	_, origins, err := h.Enrolments.RP(ctx)
 	if err != nil {
 		return err
 	}
@@ -81,17 +81,17 @@ func (pg *Handlers) invite(w http.ResponseWriter, r *kit.Request) error {
 	return Bundle.Show(w, http.StatusOK, "invite", v)
 }
 
-func (pg *Handlers) withdrawForm() kit.Form {
+func (h *Handlers) withdrawForm() kit.Form {
 	return kit.Form{
 		Path: "/console/officers/enrolments/{id}/withdraw", Permission: rbac.ManageOfficers, StepUp: true,
 		Page: "officers", Parent: urls.Officers.List(),
 		Title: "withdraw.title", Explanation: "withdraw.means", Button: "withdraw.do", ButtonID: "do-withdraw", Danger: true,
-		Prepare: pg.prepareWithdraw, Submit: pg.withdraw,
+		Prepare: h.prepareWithdraw, Submit: h.withdraw,
 	}
 }
 
-func (pg *Handlers) prepareWithdraw(r *kit.Request, v *kit.View, page *kit.FormPage) error {
-	e, err := pg.Enrolments.Named(r.Context(), r.PathValue("id"))
+func (h *Handlers) prepareWithdraw(r *kit.Request, v *kit.View, page *kit.FormPage) error {
+	e, err := h.Enrolments.Named(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
 	}
@@ -101,18 +101,18 @@ func (pg *Handlers) prepareWithdraw(r *kit.Request, v *kit.View, page *kit.FormP
 }
 
 // withdraw is POST /console/officers/enrolments/{id}/withdraw.
-func (pg *Handlers) withdraw(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) withdraw(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
-	if err := pg.Enrolments.Withdraw(ctx, r.PathValue("id"), r.Session.Principal.Requester(), ""); err != nil {
+	if err := h.Enrolments.Withdraw(ctx, r.PathValue("id"), r.Session.Principal.Requester(), ""); err != nil {
 		return err
 	}
 	return kit.Redirect(w, urls.Officers.List())
 }
 
 // acceptEnrolment is POST /console/officers/accept: it drafts the user list with the passkeys of an enrolment.
-func (pg *Handlers) acceptEnrolment(w http.ResponseWriter, r *kit.Request) error {
-	e, err := pg.Enrolments.Named(r.Context(), r.Fields.Get("id"))
+func (h *Handlers) acceptEnrolment(w http.ResponseWriter, r *kit.Request) error {
+	e, err := h.Enrolments.Named(r.Context(), r.Fields.Get("id"))
 	if err != nil {
 		return err
 	}
@@ -120,10 +120,10 @@ func (pg *Handlers) acceptEnrolment(w http.ResponseWriter, r *kit.Request) error
 		return kit.Failure{Status: http.StatusConflict, Text: "error.board"}
 	}
 
-	parameters, err := pg.Enrolments.Parameters(r.Context(), e)
+	parameters, err := h.Enrolments.Parameters(r.Context(), e)
 	if err != nil {
 		return err
 	}
 
-	return pg.draftUserList(w, r, parameters)
+	return h.draftUserList(w, r, parameters)
 }

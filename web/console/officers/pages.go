@@ -27,26 +27,26 @@ type Handlers struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Handlers) Table() kit.Table {
+func (h *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: Bundle,
 		Routes: []kit.Route{
-			{Path: "/console/officers", Permission: rbac.ReadOfficers, Get: pg.userListPage},
-			{Path: "/console/officers/export", Permission: rbac.ReadOfficers, NoReturn: true, Get: pg.export},
+			{Path: "/console/officers", Permission: rbac.ReadOfficers, Get: h.userListPage},
+			{Path: "/console/officers/export", Permission: rbac.ReadOfficers, NoReturn: true, Get: h.export},
 			{
 				Path: "/console/officers/invite", Permission: rbac.ManageOfficers, StepUp: true,
-				Get: pg.invitePage, Post: pg.invite, Fields: RoleFields("name"), Lists: RoleLists(),
+				Get: h.invitePage, Post: h.invite, Fields: RoleFields("name"), Lists: RoleLists(),
 			},
-			pg.withdrawForm().Route(),
-			{Path: "/console/officers/accept", Permission: rbac.Propose, Post: pg.acceptEnrolment, Fields: []string{"id", "reason"}},
-			{Path: "/console/officers/remove", Permission: rbac.Propose, Post: pg.removeOfficer, Fields: []string{"name", "reason"}},
+			h.withdrawForm().Route(),
+			{Path: "/console/officers/accept", Permission: rbac.Propose, Post: h.acceptEnrolment, Fields: []string{"id", "reason"}},
+			{Path: "/console/officers/remove", Permission: rbac.Propose, Post: h.removeOfficer, Fields: []string{"name", "reason"}},
 			{
 				Path: "/console/officers/roles", Permission: rbac.Propose, NoReturn: true,
-				Get: pg.rolesPage, Post: pg.changeRoles, Fields: RoleFields("name", "reason"), Lists: RoleLists(),
+				Get: h.rolesPage, Post: h.changeRoles, Fields: RoleFields("name", "reason"), Lists: RoleLists(),
 			},
 			{
 				Path: "/console/officers/quorum", Permission: rbac.Propose,
-				Get: pg.quorumPage, Post: pg.changeQuorum, Fields: quorumFields, Lists: []string{"group.*.members"},
+				Get: h.quorumPage, Post: h.changeQuorum, Fields: quorumFields, Lists: []string{"group.*.members"},
 			},
 		},
 		Menu: []kit.MenuItem{{
@@ -57,6 +57,6 @@ func (pg *Handlers) Table() kit.Table {
 			{Text: "invite.title", IsAction: true, AnyOf: []rbac.Permission{rbac.ManageOfficers}, To: urls.Officers.Invite()},
 			{Text: "quorum.title", IsAction: true, AnyOf: []rbac.Permission{rbac.Propose}, To: urls.Officers.Quorum()},
 		},
-		FindByName: pg.findByName,
+		FindByName: h.findByName,
 	}
 }

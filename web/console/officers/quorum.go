@@ -45,7 +45,7 @@ func newGroupForm(v *kit.View, place int, g quorum.Group, voters []string) group
 }
 
 // quorumPage is GET /console/officers/quorum.
-func (pg *Handlers) quorumPage(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) quorumPage(w http.ResponseWriter, r *kit.Request) error {
 	userList := r.Session.UserList
 	var voters []string
 	for _, o := range userList.Officers {
@@ -65,8 +65,8 @@ func (pg *Handlers) quorumPage(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // changeQuorum is POST /console/officers/quorum.
-func (pg *Handlers) changeQuorum(w http.ResponseWriter, r *kit.Request) error {
-	return pg.draftChange(w, r, func(next *quorum.UserList) error {
+func (h *Handlers) changeQuorum(w http.ResponseWriter, r *kit.Request) error {
+	return h.draftChange(w, r, func(next *quorum.UserList) error {
 		votes, badVotes := strconv.Atoi(strings.TrimSpace(r.Fields.Get("quorum")))
 		cliVotes, badCLIVotes := strconv.Atoi(strings.TrimSpace(r.Fields.Get("cli")))
 		if badVotes != nil || badCLIVotes != nil {

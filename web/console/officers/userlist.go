@@ -71,19 +71,19 @@ type matrixRow struct {
 }
 
 // userListPage is GET /console/officers.
-func (pg *Handlers) userListPage(w http.ResponseWriter, r *kit.Request) error {
-	h, err := pg.Approvals.UserLists(r.Context())
+func (h *Handlers) userListPage(w http.ResponseWriter, r *kit.Request) error {
+	userLists, err := h.Approvals.UserLists(r.Context())
 	if err != nil {
 		return err
 	}
 
-	all, err := pg.Enrolments.List(r.Context())
+	all, err := h.Enrolments.List(r.Context())
 	if err != nil {
 		return err
 	}
 
 	v := r.View("officers", "officers.title", nil)
-	userList := h.Current()
+	userList := userLists.Current()
 	d := officersData{
 		Version: userList.Version,
 		Digest:  hex.EncodeToString(digestOf(userList)),
@@ -92,8 +92,8 @@ func (pg *Handlers) userListPage(w http.ResponseWriter, r *kit.Request) error {
 		RPID:    kit.Untrusted(userList.RPID),
 		MayAsk:  r.Session.Principal.MaySome(rbac.Propose),
 	}
-	if n := len(h.Changes); n > 0 {
-		d.Entry = h.Changes[n-1].Leaf
+	if n := len(userLists.Changes); n > 0 {
+		d.Entry = userLists.Changes[n-1].Leaf
 	}
 
 	for _, o := range userList.Officers {
@@ -124,12 +124,12 @@ func (pg *Handlers) userListPage(w http.ResponseWriter, r *kit.Request) error {
 		d.Groups = append(d.Groups, row)
 	}
 
-	pending, err := pg.Approvals.List(r.Context(), admin.Pending)
+	pending, err := h.Approvals.List(r.Context(), admin.Pending)
 	if err != nil {
 		return err
 	}
 	for _, e := range all {
-		if row, ok := newEnrolmentRow(v, h, e, pending); ok {
+		if row, ok := newEnrolmentRow(v, userLists, e, pending); ok {
 			d.Enrolments = append(d.Enrolments, row)
 		}
 	}
@@ -159,7 +159,7 @@ func (pg *Handlers) userListPage(w http.ResponseWriter, r *kit.Request) error {
 func digestOf(r quorum.UserList) []byte { d := r.Digest(); return d[:] }
 
 // newEnrolmentRow is an enrolment that still matters: open, or done and not yet used.
-func newEnrolmentRow(v *kit.View, h admin.History, e admin.Enrolment, pending []*admin.Approval) (enrolmentRow, bool) {
+func newEnrolmentRow(v *kit.View, userLists admin.History, e admin.Enrolment, pending []*admin.Approval) (enrolmentRow, bool) {
 	row := enrolmentRow{
 		ID:       e.ID,
 		Name:     kit.Untrusted(e.Name),
@@ -175,7 +175,7 @@ func newEnrolmentRow(v *kit.View, h admin.History, e admin.Enrolment, pending []
 	case e.State == admin.EnrolmentOpen && e.Expires.After(v.Now):
 		row.Open, row.State = true, v.Badge("warn", "enrolment.open")
 		return row, true
-	case AwaitsUserList(e, h, v.Now):
+	case AwaitsUserList(e, userLists, v.Now):
 		row.Done, row.State = true, v.Badge("event", "enrolment.done")
 		if row.Request = requestFor(e, pending); row.Request != "" {
 			row.State = v.Badge("warn", "enrolment.requested")
@@ -203,8 +203,8 @@ func requestFor(e admin.Enrolment, pending []*admin.Approval) string {
 }
 
 // AwaitsUserList reports whether somebody has recently registered passkeys that are not on the user list yet.
-func AwaitsUserList(e admin.Enrolment, h admin.History, now time.Time) bool {
-	return e.State == admin.EnrolmentDone && now.Sub(e.Created) < 30*24*time.Hour && !e.Used(h)
+func AwaitsUserList(e admin.Enrolment, userLists admin.History, now time.Time) bool {
+	return e.State == admin.EnrolmentDone && now.Sub(e.Created) < 30*24*time.Hour && !e.Used(userLists)
 }
 
 // PasskeyRow is a passkey in a list.
@@ -223,17 +223,17 @@ func PasskeyRows(ks []quorum.Passkey) (out []PasskeyRow) {
 }
 
 // findByName finds officers for Ctrl-K.
-func (pg *Handlers) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, _ error) {
+func (h *Handlers) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, _ error) {
 	if !v.MayOn(rbac.ReadOfficers, rbac.Resource{}) {
 		return nil, nil
 	}
 
-	h, err := pg.Approvals.UserLists(ctx)
+	userLists, err := h.Approvals.UserLists(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	for _, o := range h.Current().Officers {
+	for _, o := range userLists.Current().Officers {
 		if len(out) < kit.MaxHits && kit.Matches(o.Name, q) {
 			out = append(out, v.Hit("jump.person", o.Name, urls.Officers.List()))
 		}

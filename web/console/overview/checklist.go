@@ -26,7 +26,7 @@ type firstStep struct {
 const checklistCookie = kit.CookieName + "-no-checklist"
 
 // checklist returns the first steps that the user may take, until all are done.
-func (pg *Handlers) checklist(r *kit.Request) (steps []firstStep, err error) {
+func (h *Handlers) checklist(r *kit.Request) (steps []firstStep, err error) {
 	if len(r.CookiesNamed(checklistCookie)) > 0 {
 		return nil, nil
 	}
@@ -38,15 +38,15 @@ func (pg *Handlers) checklist(r *kit.Request) (steps []firstStep, err error) {
 		to    urls.Path
 		done  func(context.Context) (bool, error)
 	}{
-		{"certificate", "", rbac.IssueCertificates, urls.Issue.New(), pg.hasIssued},
-		{"signature", feature.Signing, rbac.SignDocuments, urls.Use.Sign(""), pg.Usage.HasSigned},
-		{"encryption", feature.Encryption, rbac.Propose, urls.Connect.New("encryption", ""), pg.Usage.HasEncrypted},
+		{"certificate", "", rbac.IssueCertificates, urls.Issue.New(), h.hasIssued},
+		{"signature", feature.Signing, rbac.SignDocuments, urls.Use.Sign(""), h.Usage.HasSigned},
+		{"encryption", feature.Encryption, rbac.Propose, urls.Connect.New("encryption", ""), h.Usage.HasEncrypted},
 	} {
 		if !r.Site.Features.Has(step.of) || !r.Session.Principal.May(step.needs, rbac.Resource{}) {
 			continue
 		}
 
-		_, done := pg.taken.Load(step.name)
+		_, done := h.taken.Load(step.name)
 		if !done {
 			if done, err = step.done(r.Context()); err != nil {
 				return nil, err
@@ -54,9 +54,9 @@ func (pg *Handlers) checklist(r *kit.Request) (steps []firstStep, err error) {
 		}
 
 		if done {
-			pg.taken.Store(step.name, true)
+			h.taken.Store(step.name, true)
 		}
-		if step.name == "encryption" && pg.canTryEncrypting(r) {
+		if step.name == "encryption" && h.canTryEncrypting(r) {
 			step.to = urls.Use.Encrypt("")
 		}
 		steps = append(steps, firstStep{step.name, done, step.to})
@@ -70,15 +70,15 @@ func (pg *Handlers) checklist(r *kit.Request) (steps []firstStep, err error) {
 }
 
 // canTryEncrypting reports whether there is a key with which the user may encrypt.
-func (pg *Handlers) canTryEncrypting(r *kit.Request) bool {
-	return slices.ContainsFunc(pg.Cluster.Keys(), func(k hsmstore.KeyInfo) bool {
+func (h *Handlers) canTryEncrypting(r *kit.Request) bool {
+	return slices.ContainsFunc(h.Cluster.Keys(), func(k hsmstore.KeyInfo) bool {
 		return k.Purpose == audit.PurposeEncryption && r.Session.Principal.May(rbac.EncryptData, rbac.Resource{Key: k.Name})
 	})
 }
 
 // hasIssued reports whether anybody has asked for a certificate. The server's own are few.
-func (pg *Handlers) hasIssued(ctx context.Context) (bool, error) {
-	found, err := pg.Inventory.Certificates(ctx, ca.Query{Limit: 20})
+func (h *Handlers) hasIssued(ctx context.Context) (bool, error) {
+	found, err := h.Inventory.Certificates(ctx, ca.Query{Limit: 20})
 	if err != nil {
 		return false, err
 	}
@@ -94,7 +94,7 @@ func (pg *Handlers) hasIssued(ctx context.Context) (bool, error) {
 }
 
 // dismissChecklist is POST /console/checklist/dismiss.
-func (pg *Handlers) dismissChecklist(w http.ResponseWriter, _ *kit.Request) error {
+func (h *Handlers) dismissChecklist(w http.ResponseWriter, _ *kit.Request) error {
 	http.SetCookie(w, &http.Cookie{
 		Name: checklistCookie, Value: "1", Path: "/", MaxAge: 400 * 24 * 60 * 60,
 		Secure: true, HttpOnly: true, SameSite: http.SameSiteStrictMode,

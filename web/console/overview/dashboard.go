@@ -34,35 +34,35 @@ type dashboardData struct {
 }
 
 // dashboard is GET /console/.
-func (pg *Handlers) dashboard(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) dashboard(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("dashboard", "dashboard.title", nil)
 	if onlySigns(v) {
 		return kit.Redirect(w, urls.Use.Sign(""))
 	}
 
-	d, err := pg.dashboardData(r.Context(), v, pg.Health.Report(r.Context()))
+	d, err := h.dashboardData(r.Context(), v, h.Health.Report(r.Context()))
 	if err != nil {
 		return err
 	}
 
 	if d.Status.Tone != "bad" { // else the answer to "is all well?" comes first
-		if d.Steps, err = pg.checklist(r); err != nil {
+		if d.Steps, err = h.checklist(r); err != nil {
 			return err
 		}
 	}
 
-	if d.Trends, err = pg.trends(r.Context(), v, r.URL.Query().Get("range")); err != nil {
+	if d.Trends, err = h.trends(r.Context(), v, r.URL.Query().Get("range")); err != nil {
 		return err
 	}
 
 	if r.Session.Principal.MaySome(rbac.ReadCertificates) {
 		newest := ca.Query{Limit: newestShown, Within: ca.Readable(r.Session.Principal)}
-		found, err := ca.FillPage(r.Context(), pg.Inventory.Certificates, newest)
+		found, err := ca.FillPage(r.Context(), h.Inventory.Certificates, newest)
 		if err != nil {
 			return err
 		}
 		d.Newest = certificates.Rows(v, found.Certificates)
-		if d.Weeks, err = pg.expiryChart(r.Context(), v); err != nil {
+		if d.Weeks, err = h.expiryChart(r.Context(), v); err != nil {
 			return err
 		}
 	}
@@ -79,9 +79,9 @@ func onlySigns(v *kit.View) bool {
 }
 
 // dashboardLive is GET /console/live: the part that refreshes automatically.
-func (pg *Handlers) dashboardLive(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) dashboardLive(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("dashboard", "dashboard.title", nil)
-	d, err := pg.dashboardData(r.Context(), v, pg.Health.Recent(r.Context()))
+	d, err := h.dashboardData(r.Context(), v, h.Health.Recent(r.Context()))
 	if err != nil {
 		return err
 	}
@@ -89,11 +89,11 @@ func (pg *Handlers) dashboardLive(w http.ResponseWriter, r *kit.Request) error {
 	return bundle.ShowBlock(w, http.StatusOK, "dashboard", "live", v)
 }
 
-func (pg *Handlers) dashboardData(ctx context.Context, v *kit.View, report *health.Report) (d dashboardData, err error) {
+func (h *Handlers) dashboardData(ctx context.Context, v *kit.View, report *health.Report) (d dashboardData, err error) {
 	var pending []*admin.Approval
 	readsAll := v.Session.Principal.MaySome(rbac.ReadApprovals)
 	if readsAll || v.Session.Principal.MaySome(rbac.Vote) {
-		if pending, err = pg.Approvals.List(ctx, admin.Pending); err != nil {
+		if pending, err = h.Approvals.List(ctx, admin.Pending); err != nil {
 			return d, err
 		}
 	}
@@ -105,12 +105,12 @@ func (pg *Handlers) dashboardData(ctx context.Context, v *kit.View, report *heal
 	d.Jobs = jobRows(v, report)
 	d.Findings = healthNotices(v, report)
 	if v.MayOn(rbac.ReadHSM, rbac.Resource{}) {
-		d.HSMs = hsms.Summaries(v, pg.Cluster.HSMs())
+		d.HSMs = hsms.Summaries(v, h.Cluster.HSMs())
 	}
-	if d.ToDo, err = pg.toDo(ctx, v, report, pending); err != nil {
+	if d.ToDo, err = h.toDo(ctx, v, report, pending); err != nil {
 		return d, err
 	}
 
-	d.Figures, err = pg.figures(ctx, v, report, len(pending))
+	d.Figures, err = h.figures(ctx, v, report, len(pending))
 	return d, err
 }

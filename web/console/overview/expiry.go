@@ -14,10 +14,10 @@ import (
 const weeksAhead = 13
 
 // expiryChart shows the coming weeks, for the certificates that the user may see. Those overdue for renewal are coloured.
-func (pg *Handlers) expiryChart(ctx context.Context, v *kit.View) (kit.Chart, error) {
+func (h *Handlers) expiryChart(ctx context.Context, v *kit.View) (kit.Chart, error) {
 	const week = 7 * 24 * time.Hour
 	today := v.Now.UTC().Truncate(24 * time.Hour)
-	counts, err := pg.Inventory.Expiry(ctx, today, today.Add(weeksAhead*week), ca.Readable(v.Session.Principal))
+	counts, err := h.Inventory.Expiry(ctx, today, today.Add(weeksAhead*week), ca.Readable(v.Session.Principal))
 	if err != nil {
 		return kit.Chart{}, err
 	}
@@ -27,7 +27,7 @@ func (pg *Handlers) expiryChart(ctx context.Context, v *kit.View) (kit.Chart, er
 		bars[min(max(0, int(n.Day.Sub(today)/week)), weeksAhead-1)].Value += float64(n.Certificates)
 	}
 
-	overdue, err := pg.overdue(ctx, v)
+	overdue, err := h.overdue(ctx, v)
 	if err != nil {
 		return kit.Chart{}, err
 	}

@@ -23,14 +23,14 @@ type figure struct {
 }
 
 // figures are the figures that the user may see.
-func (pg *Handlers) figures(ctx context.Context, v *kit.View, report *health.Report, pending int) (out []figure, err error) {
+func (h *Handlers) figures(ctx context.Context, v *kit.View, report *health.Report, pending int) (out []figure, err error) {
 	who := v.Session.Principal
 	if who.MaySome(rbac.ReadCertificates) {
-		valid, err := pg.certificateFigure(ctx, v, "valid", "state:valid", v.Now.AddDate(100, 0, 0))
+		valid, err := h.certificateFigure(ctx, v, "valid", "state:valid", v.Now.AddDate(100, 0, 0))
 		if err != nil {
 			return nil, err
 		}
-		expiring, err := pg.certificateFigure(ctx, v, "expiring", "state:valid expires:<30d", v.Now.AddDate(0, 0, 30))
+		expiring, err := h.certificateFigure(ctx, v, "expiring", "state:valid expires:<30d", v.Now.AddDate(0, 0, 30))
 		if err != nil {
 			return nil, err
 		}
@@ -49,14 +49,14 @@ func (pg *Handlers) figures(ctx context.Context, v *kit.View, report *health.Rep
 
 // certificateFigure counts a search for the valid certificates that end before until. Beyond what a search counts, it adds up the
 // daily totals, which include all of today.
-func (pg *Handlers) certificateFigure(ctx context.Context, v *kit.View, name, search string, until time.Time) (figure, error) {
+func (h *Handlers) certificateFigure(ctx context.Context, v *kit.View, name, search string, until time.Time) (figure, error) {
 	terms, err := certsearch.Parse(search, v.Now)
 	if err != nil {
 		return figure{}, err
 	}
 
 	within := ca.Readable(v.Session.Principal)
-	days, err := pg.Inventory.Expiry(ctx, v.Now, until, within)
+	days, err := h.Inventory.Expiry(ctx, v.Now, until, within)
 	if err != nil {
 		return figure{}, err
 	}
@@ -71,7 +71,7 @@ func (pg *Handlers) certificateFigure(ctx context.Context, v *kit.View, name, se
 		return f, nil
 	}
 
-	n, err := pg.Catalog.Storage.Count(ctx, ca.Query{Terms: terms, At: v.Now, Within: within})
+	n, err := h.Catalog.Storage.Count(ctx, ca.Query{Terms: terms, At: v.Now, Within: within})
 	if err != nil {
 		return figure{}, err
 	}

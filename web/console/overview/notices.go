@@ -27,10 +27,10 @@ type notice struct {
 }
 
 // toDo lists what waits for the user while the CA works. The user's own tasks come before the problems of clients.
-func (pg *Handlers) toDo(ctx context.Context, v *kit.View, report *health.Report, pending []*admin.Approval) ([]notice, error) {
+func (h *Handlers) toDo(ctx context.Context, v *kit.View, report *health.Report, pending []*admin.Approval) ([]notice, error) {
 	all := requestNotices(v, pending)
 	for _, find := range []func(context.Context, *kit.View) ([]notice, error){
-		pg.unsavedKeyNotices, pg.enrolmentNotices, pg.lapsedNotices, pg.overdueNotices, pg.failedOrderNotices,
+		h.unsavedKeyNotices, h.enrolmentNotices, h.lapsedNotices, h.overdueNotices, h.failedOrderNotices,
 	} {
 		found, err := find(ctx, v)
 		if err != nil {

@@ -25,14 +25,14 @@ type Handlers struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Handlers) Table() kit.Table {
+func (h *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
-			{Path: "/console/{$}", Permission: kit.SignedIn, Get: pg.dashboard},
-			{Path: "/console/live", Permission: kit.SignedIn, Polled: true, Get: pg.dashboardLive},
-			{Path: "/console/checklist/dismiss", Permission: kit.SignedIn, Post: pg.dismissChecklist},
-			{Path: "/console/welcome", Permission: kit.SignedIn, Get: pg.welcome},
+			{Path: "/console/{$}", Permission: kit.SignedIn, Get: h.dashboard},
+			{Path: "/console/live", Permission: kit.SignedIn, Polled: true, Get: h.dashboardLive},
+			{Path: "/console/checklist/dismiss", Permission: kit.SignedIn, Post: h.dismissChecklist},
+			{Path: "/console/welcome", Permission: kit.SignedIn, Get: h.welcome},
 		},
 		Menu: []kit.MenuItem{{
 			Page: "dashboard", Text: "nav.dashboard", Icon: "home", Shortcut: "h",

@@ -29,7 +29,7 @@ type trend struct {
 var ranges = []string{"7d", "30d", "90d", "12m"}
 
 // trends counts the operations of all keys, so it returns nil unless the user may see all keys or the audit log.
-func (pg *Handlers) trends(ctx context.Context, v *kit.View, chosen string) (*trends, error) {
+func (h *Handlers) trends(ctx context.Context, v *kit.View, chosen string) (*trends, error) {
 	if !v.MayOn(rbac.ReadKeys, rbac.Resource{}) && !v.MayOn(rbac.ReadAuditLog, rbac.Resource{}) {
 		return nil, nil
 	}
@@ -39,7 +39,7 @@ func (pg *Handlers) trends(ctx context.Context, v *kit.View, chosen string) (*tr
 	if err != nil || !slices.Contains(ranges, chosen) {
 		return nil, kit.ErrNotFound
 	}
-	totals, uncounted, err := pg.Keys.Activity.Totals(ctx, period)
+	totals, uncounted, err := h.Keys.Activity.Totals(ctx, period)
 	if err != nil {
 		return nil, err
 	}

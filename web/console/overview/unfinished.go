@@ -21,7 +21,7 @@ import (
 const lapsedShown = 3
 
 // lapsedNotices counts the certificates that expired without a successor, until somebody dismisses them, and names the most recent.
-func (pg *Handlers) lapsedNotices(ctx context.Context, v *kit.View) ([]notice, error) {
+func (h *Handlers) lapsedNotices(ctx context.Context, v *kit.View) ([]notice, error) {
 	if !v.Session.Principal.MaySome(rbac.ReadCertificates) {
 		return nil, nil
 	}
@@ -34,7 +34,7 @@ func (pg *Handlers) lapsedNotices(ctx context.Context, v *kit.View) ([]notice, e
 	}
 
 	latestFirst := func(ctx context.Context, q ca.Query) (ca.Page, error) {
-		return pg.Catalog.Sorted(ctx, q, catalog.EndsLast)
+		return h.Catalog.Sorted(ctx, q, catalog.EndsLast)
 	}
 	page, err := ca.FillPage(ctx, latestFirst, q)
 	if err != nil {
@@ -51,7 +51,7 @@ func (pg *Handlers) lapsedNotices(ctx context.Context, v *kit.View) ([]notice, e
 
 	count := strconv.Itoa(len(names))
 	if page.Next != 0 {
-		n, err := pg.Catalog.Storage.Count(ctx, q)
+		n, err := h.Catalog.Storage.Count(ctx, q)
 		if err != nil {
 			return nil, err
 		}
@@ -67,11 +67,11 @@ func (pg *Handlers) lapsedNotices(ctx context.Context, v *kit.View) ([]notice, e
 }
 
 // unsavedKeyNotices names the user's certificates whose key was never downloaded.
-func (pg *Handlers) unsavedKeyNotices(ctx context.Context, v *kit.View) (out []notice, err error) {
+func (h *Handlers) unsavedKeyNotices(ctx context.Context, v *kit.View) (out []notice, err error) {
 	if !v.Session.Principal.MaySome(rbac.IssueCertificates) {
 		return nil, nil
 	}
-	found, err := pg.Catalog.UnsavedKeys(ctx, v.Session.Principal.Requester(), v.Now)
+	found, err := h.Catalog.UnsavedKeys(ctx, v.Session.Principal.Requester(), v.Now)
 	for _, row := range certificates.Rows(v, found) {
 		out = append(out, notice{
 			State: v.Badge("warn", "certificate.unsaved", row.Name), To: urls.Issue.Download(row.Serial), Button: "notice.download",
@@ -81,19 +81,19 @@ func (pg *Handlers) unsavedKeyNotices(ctx context.Context, v *kit.View) (out []n
 }
 
 // enrolmentNotices names the users whose passkeys are not on the user list yet.
-func (pg *Handlers) enrolmentNotices(ctx context.Context, v *kit.View) (out []notice, err error) {
+func (h *Handlers) enrolmentNotices(ctx context.Context, v *kit.View) (out []notice, err error) {
 	if !v.MayOn(rbac.ReadOfficers, rbac.Resource{}) {
 		return nil, nil
 	}
 
-	h, err := pg.Approvals.UserLists(ctx)
+	userLists, err := h.Approvals.UserLists(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	all, err := pg.Enrolments.List(ctx)
+	all, err := h.Enrolments.List(ctx)
 	for _, e := range all {
-		if officers.AwaitsUserList(e, h, v.Now) {
+		if officers.AwaitsUserList(e, userLists, v.Now) {
 			out = append(out, notice{State: v.Badge("warn", "notice.enrolled", kit.Untrusted(e.Name)), To: urls.Officers.List()})
 		}
 	}
@@ -112,19 +112,19 @@ func cappedCount(n int, more bool) string {
 }
 
 // overdue finds the first certificates that are overdue for renewal.
-func (pg *Handlers) overdue(ctx context.Context, v *kit.View) (ca.Page, error) {
+func (h *Handlers) overdue(ctx context.Context, v *kit.View) (ca.Page, error) {
 	terms := []certsearch.Term{{Key: certsearch.ByState, Text: string(certsearch.Overdue)}}
 	q := ca.Query{Limit: maxCounted + 1, Terms: terms, At: v.Now, Within: ca.Readable(v.Session.Principal)}
-	return ca.FillPage(ctx, pg.Inventory.Certificates, q)
+	return ca.FillPage(ctx, h.Inventory.Certificates, q)
 }
 
 // overdueNotices counts the certificates that are overdue for renewal.
-func (pg *Handlers) overdueNotices(ctx context.Context, v *kit.View) ([]notice, error) {
+func (h *Handlers) overdueNotices(ctx context.Context, v *kit.View) ([]notice, error) {
 	if !v.Session.Principal.MaySome(rbac.ReadCertificates) {
 		return nil, nil
 	}
 
-	found, err := pg.overdue(ctx, v)
+	found, err := h.overdue(ctx, v)
 	if err != nil {
 		return nil, err
 	}
@@ -141,12 +141,12 @@ func (pg *Handlers) overdueNotices(ctx context.Context, v *kit.View) ([]notice, 
 }
 
 // failedOrderNotices counts the ACME orders that failed in the last day.
-func (pg *Handlers) failedOrderNotices(ctx context.Context, v *kit.View) ([]notice, error) {
+func (h *Handlers) failedOrderNotices(ctx context.Context, v *kit.View) ([]notice, error) {
 	if !v.Site.Features.Has(feature.ACME) || !v.MayOn(rbac.ReadCertificates, rbac.Resource{}) {
 		return nil, nil
 	}
 
-	n, err := pg.Orders.FailedLately(ctx, v.Now, maxCounted+1)
+	n, err := h.Orders.FailedLately(ctx, v.Now, maxCounted+1)
 	if err != nil {
 		return nil, err
 	}

@@ -53,7 +53,7 @@ providers:
 )
 
 // clients are the clients that the page shows.
-func (pg *Handlers) clients(v *kit.View) []kit.Pane {
+func (h *Handlers) clients(v *kit.View) []kit.Pane {
 	shell, host := v.Site.Shell, "www.example.internal"
 	caddy, traefik, caddyDir, traefikDir := caddyFile, traefikFile, "/etc/caddy/", "/etc/traefik/"
 	if shell.DevDir != "" { // an ordinary user, in any folder
@@ -68,7 +68,7 @@ func (pg *Handlers) clients(v *kit.View) []kit.Pane {
 		root = strconv.Quote(root)
 	}
 
-	fill := strings.NewReplacer("DIRECTORY", pg.ACMEDirectory, "ROOT", root, "www.example.internal", host)
+	fill := strings.NewReplacer("DIRECTORY", h.ACMEDirectory, "ROOT", root, "www.example.internal", host)
 	if p := shell.HTTP01Port; p != 0 && p != 80 {
 		port := strconv.Itoa(p)
 		caddy = strings.Replace(caddy, "{\n", "{\n\thttp_port "+port+"\n", 1)
@@ -86,8 +86,8 @@ func (pg *Handlers) clients(v *kit.View) []kit.Pane {
 		return kit.Pane{Client: title, Title: title, Parts: parts}
 	}
 	return []kit.Pane{
-		pane("certbot", line(shell.Certbot(pg.ACMEDirectory))),
-		pane("lego 5", line(kit.Snippet(shell.ACMEClient(pg.ACMEDirectory).Lego5()))),
+		pane("certbot", line(shell.Certbot(h.ACMEDirectory))),
+		pane("lego 5", line(kit.Snippet(shell.ACMEClient(h.ACMEDirectory).Lego5()))),
 		pane("Caddy", file(caddyDir+"Caddyfile", caddy)),
 		pane("Traefik", file(traefikDir+"traefik.yaml", traefik), file(traefikDir+"routers.yaml", traefikRouters)),
 	}
@@ -109,9 +109,9 @@ type welcomeStep struct {
 }
 
 // welcome is GET /console/welcome: where an enrolment leads.
-func (pg *Handlers) welcome(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) welcome(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("welcome", "welcome.title", nil)
-	d := welcomeData{Directory: pg.ACMEDirectory, Clients: pg.clients(v)}
+	d := welcomeData{Directory: h.ACMEDirectory, Clients: h.clients(v)}
 	if shell := r.Site.Shell; shell.DevDir == "" {
 		d.Trust = shell.Bootstrap(shell.ClientRoot())
 	}
@@ -125,13 +125,13 @@ func (pg *Handlers) welcome(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	if v.MayOn(rbac.ManageOfficers, rbac.Resource{}) {
-		h, err := pg.Approvals.UserLists(r.Context())
+		userLists, err := h.Approvals.UserLists(r.Context())
 		if err != nil {
 			return err
 		}
 
 		withTwo := 0
-		for _, o := range h.Current().Officers {
+		for _, o := range userLists.Current().Officers {
 			if len(o.Passkeys) >= 2 {
 				withTwo++
 			}
@@ -142,7 +142,7 @@ func (pg *Handlers) welcome(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	if v.MayOn(rbac.ManageHSM, rbac.Resource{}) {
-		step(len(pg.Cluster.HSMs()) >= 2, "welcome.step.members", urls.HSMs.List())
+		step(len(h.Cluster.HSMs()) >= 2, "welcome.step.members", urls.HSMs.List())
 	}
 
 	v.Data = d

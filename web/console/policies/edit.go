@@ -63,8 +63,8 @@ type previewData struct {
 }
 
 // editable returns a kind of which documents can be written here. It refuses the kind of a feature that is off.
-func (pg *Handlers) editable(r *kit.Request, name string) (feature.PolicyKind, error) {
-	kind := pg.kind(name)
+func (h *Handlers) editable(r *kit.Request, name string) (feature.PolicyKind, error) {
+	kind := h.kind(name)
 	if kind.Example == "" {
 		return kind, kit.ErrNotFound
 	}
@@ -73,14 +73,14 @@ func (pg *Handlers) editable(r *kit.Request, name string) (feature.PolicyKind, e
 
 // editPolicyPage is GET /console/policies/{kind}/{name}/edit: it begins with the version that is named, else with what is in force, else as
 // a new policy.
-func (pg *Handlers) editPolicyPage(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) editPolicyPage(w http.ResponseWriter, r *kit.Request) error {
 	kind, name := r.PathValue("kind"), r.PathValue("name")
-	declared, err := pg.editable(r, kind)
+	declared, err := h.editable(r, kind)
 	if err != nil {
 		return err
 	}
 
-	found, err := pg.versions(r.Context(), kind, name)
+	found, err := h.versions(r.Context(), kind, name)
 	if err != nil {
 		return err
 	}
@@ -95,15 +95,15 @@ func (pg *Handlers) editPolicyPage(w http.ResponseWriter, r *kit.Request) error 
 	}
 
 	if d.Text == "" {
-		first, err := pg.firstText(r.Context(), declared, r.URL.Query().Get("from"))
+		first, err := h.firstText(r.Context(), declared, r.URL.Query().Get("from"))
 		if err != nil {
 			return err
 		}
 		d.Text = indentJSON(first)
 	}
 
-	if oldest, err := strconv.Atoi(r.URL.Query().Get("oldest_version")); err == nil && pg.kind(kind).RetiresVersions {
-		if d.Text, err = pg.retiring(r.Context(), kind, name, oldest); err != nil {
+	if oldest, err := strconv.Atoi(r.URL.Query().Get("oldest_version")); err == nil && h.kind(kind).RetiresVersions {
+		if d.Text, err = h.retiring(r.Context(), kind, name, oldest); err != nil {
 			return err
 		}
 	}
@@ -120,7 +120,7 @@ func (pg *Handlers) editPolicyPage(w http.ResponseWriter, r *kit.Request) error 
 	if takesTestName(name, d.Text) {
 		d.Test = testNames
 	}
-	return pg.showEditor(w, r, http.StatusOK, d)
+	return h.showEditor(w, r, http.StatusOK, d)
 }
 
 // takesTestName reports whether a profile allows the default test name.
@@ -130,8 +130,8 @@ func takesTestName(name, text string) bool {
 }
 
 // retiring returns the policy of a key as it is in force, with another oldest_version.
-func (pg *Handlers) retiring(ctx context.Context, kind, key string, oldest int) (string, error) {
-	active, err := pg.activeText(ctx, kind, key)
+func (h *Handlers) retiring(ctx context.Context, kind, key string, oldest int) (string, error) {
+	active, err := h.activeText(ctx, kind, key)
 	if err != nil {
 		return "", err
 	}
@@ -141,19 +141,19 @@ func (pg *Handlers) retiring(ctx context.Context, kind, key string, oldest int) 
 	return objectText(object), nil
 }
 
-func (pg *Handlers) showEditor(w http.ResponseWriter, r *kit.Request, status int, d editData) error {
+func (h *Handlers) showEditor(w http.ResponseWriter, r *kit.Request, status int, d editData) error {
 	d.Kind, d.Name = r.PathValue("kind"), r.PathValue("name")
-	v := pg.policyView(r, d.Kind, d.Name)
-	d.Home, d.Profile = pg.homeOf(v, d.Kind, d.Name), d.Kind == ca.ProfilePolicy
+	v := h.policyView(r, d.Kind, d.Name)
+	d.Home, d.Profile = h.homeOf(v, d.Kind, d.Name), d.Kind == ca.ProfilePolicy
 	d.Manual = urls.Manual("docs/reference/policies.md#" + d.Kind)
 
-	kind := pg.kind(d.Kind)
-	existing, err := pg.existing(r.Context(), v, kind, d.Name, d.Text)
+	kind := h.kind(d.Kind)
+	existing, err := h.existing(r.Context(), v, kind, d.Name, d.Text)
 	if err != nil {
 		return err
 	}
 
-	found, err := pg.versions(r.Context(), d.Kind, d.Name)
+	found, err := h.versions(r.Context(), d.Kind, d.Name)
 	if err != nil {
 		return err
 	}
@@ -168,7 +168,7 @@ func (pg *Handlers) showEditor(w http.ResponseWriter, r *kit.Request, status int
 	}
 
 	if d.Preview == nil {
-		if d.Preview, err = pg.preview(r.Context(), v, d); err != nil {
+		if d.Preview, err = h.preview(r.Context(), v, d); err != nil {
 			return err
 		}
 	}
@@ -182,47 +182,47 @@ func (pg *Handlers) showEditor(w http.ResponseWriter, r *kit.Request, status int
 }
 
 // readEditor reads the editor's form.
-func (pg *Handlers) readEditor(r *kit.Request) editData {
+func (h *Handlers) readEditor(r *kit.Request) editData {
 	d := editData{
 		Text:   strings.ReplaceAll(r.Fields.Get("document"), "\r\n", "\n"),
 		Test:   r.Fields.Get("test"),
 		Reason: r.Fields.Get("reason"),
 	}
 	if r.Fields.Get("view") == "form" {
-		d.Text = applyForm(pg.kind(r.PathValue("kind")), d.Text, r.Fields)
+		d.Text = applyForm(h.kind(r.PathValue("kind")), d.Text, r.Fields)
 	}
 	d.AsForm = cmp.Or(r.Fields.Get("show"), r.Fields.Get("view")) == "form"
 	return d
 }
 
 // canonical checks a policy in JSON or YAML, and returns its canonical JSON.
-func (pg *Handlers) canonical(kind, name, document string) ([]byte, error) {
+func (h *Handlers) canonical(kind, name, document string) ([]byte, error) {
 	b, err := asJSON(document)
 	if err != nil {
 		return nil, err
 	}
-	return pg.Policies.Canonical(kind, name, b)
+	return h.Policies.Canonical(kind, name, b)
 }
 
 // previewPolicy is POST /console/policies/{kind}/{name}/preview: it keeps nothing. Script asks for the part
 // of the page while somebody types.
-func (pg *Handlers) previewPolicy(w http.ResponseWriter, r *kit.Request) error {
-	if _, err := pg.editable(r, r.PathValue("kind")); err != nil {
+func (h *Handlers) previewPolicy(w http.ResponseWriter, r *kit.Request) error {
+	if _, err := h.editable(r, r.PathValue("kind")); err != nil {
 		return err
 	}
-	if _, err := pg.versions(r.Context(), r.PathValue("kind"), r.PathValue("name")); err != nil {
+	if _, err := h.versions(r.Context(), r.PathValue("kind"), r.PathValue("name")); err != nil {
 		return err
 	}
 
-	d := pg.readEditor(r)
+	d := h.readEditor(r)
 	if !r.Partial {
-		return pg.showEditor(w, r, http.StatusOK, d)
+		return h.showEditor(w, r, http.StatusOK, d)
 	}
 
 	v := r.View("policies", "policy.title", nil)
 	d.Kind, d.Name = r.PathValue("kind"), r.PathValue("name")
 	var err error
-	if d.Preview, err = pg.preview(r.Context(), v, d); err != nil {
+	if d.Preview, err = h.preview(r.Context(), v, d); err != nil {
 		return err
 	}
 
@@ -231,19 +231,19 @@ func (pg *Handlers) previewPolicy(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // editPolicy is POST /console/policies/{kind}/{name}/edit: it keeps a draft, or asks the officers at once.
-func (pg *Handlers) editPolicy(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) editPolicy(w http.ResponseWriter, r *kit.Request) error {
 	kind, name := r.PathValue("kind"), r.PathValue("name")
-	if _, err := pg.editable(r, kind); err != nil {
+	if _, err := h.editable(r, kind); err != nil {
 		return err
 	}
-	if _, err := pg.versions(r.Context(), kind, name); err != nil {
+	if _, err := h.versions(r.Context(), kind, name); err != nil {
 		return err
 	}
 
-	d := pg.readEditor(r)
-	text, err := pg.canonical(kind, name, d.Text)
+	d := h.readEditor(r)
+	text, err := h.canonical(kind, name, d.Text)
 	if d.Problem = refusalText(err); d.Problem != "" {
-		return pg.showEditor(w, r, http.StatusUnprocessableEntity, d)
+		return h.showEditor(w, r, http.StatusUnprocessableEntity, d)
 	}
 	if err != nil {
 		return err
@@ -253,7 +253,7 @@ func (pg *Handlers) editPolicy(w http.ResponseWriter, r *kit.Request) error {
 	case "draft":
 		ctx, cancel := r.Detach()
 		defer cancel()
-		kept, err := pg.Policies.Write(ctx, kind, name, text, r.Session.Principal.Requester())
+		kept, err := h.Policies.Write(ctx, kind, name, text, r.Session.Principal.Requester())
 		if err != nil {
 			return err
 		}
@@ -263,10 +263,10 @@ func (pg *Handlers) editPolicy(w http.ResponseWriter, r *kit.Request) error {
 		if !r.Session.Principal.MaySome(rbac.Propose) {
 			return r.Forbidden(rbac.Propose)
 		}
-		err := pg.draftPolicy(w, r, policy.Change{Kind: kind, Name: name, Document: text})
+		err := h.draftPolicy(w, r, policy.Change{Kind: kind, Name: name, Document: text})
 		if f := kit.AsFailure(err); f.Status == http.StatusUnprocessableEntity {
 			d.Problem = f.Detail
-			return pg.showEditor(w, r, f.Status, d)
+			return h.showEditor(w, r, f.Status, d)
 		}
 		return err
 	}
@@ -275,8 +275,8 @@ func (pg *Handlers) editPolicy(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // preview checks the text of a policy and, for a profile, shows the certificate that the test request would get.
-func (pg *Handlers) preview(ctx context.Context, v *kit.View, d editData) (*previewData, error) {
-	text, err := pg.canonical(d.Kind, d.Name, d.Text)
+func (h *Handlers) preview(ctx context.Context, v *kit.View, d editData) (*previewData, error) {
+	text, err := h.canonical(d.Kind, d.Name, d.Text)
 	if problem := refusalText(err); problem != "" {
 		return &previewData{Problem: problem}, nil
 	}
@@ -284,7 +284,7 @@ func (pg *Handlers) preview(ctx context.Context, v *kit.View, d editData) (*prev
 		return nil, err
 	}
 
-	plan, err := pg.previewPlan(ctx, v, policy.Change{Kind: d.Kind, Name: d.Name, Document: text})
+	plan, err := h.previewPlan(ctx, v, policy.Change{Kind: d.Kind, Name: d.Name, Document: text})
 	if err != nil {
 		return nil, err
 	}
@@ -292,7 +292,7 @@ func (pg *Handlers) preview(ctx context.Context, v *kit.View, d editData) (*prev
 		return plan, nil
 	}
 
-	out, err := pg.previewProfile(ctx, v, d, text)
+	out, err := h.previewProfile(ctx, v, d, text)
 	if err != nil {
 		return nil, err
 	}
@@ -300,7 +300,7 @@ func (pg *Handlers) preview(ctx context.Context, v *kit.View, d editData) (*prev
 	return out, nil
 }
 
-func (pg *Handlers) previewProfile(ctx context.Context, v *kit.View, d editData, text []byte) (*previewData, error) {
+func (h *Handlers) previewProfile(ctx context.Context, v *kit.View, d editData, text []byte) (*previewData, error) {
 	if spec, err := certprofile.Read(d.Name, text); err != nil || !spec.For(certprofile.Requests) {
 		return &previewData{Fine: true}, nil // its certificates are for keys of the cluster
 	}
@@ -314,7 +314,7 @@ func (pg *Handlers) previewProfile(ctx context.Context, v *kit.View, d editData,
 		return &previewData{Problem: kit.Untrusted(v.Lang.Text("editpolicy.badTest"))}, nil
 	}
 
-	previewer, err := pg.RA.NewPreviewer(v.Session.Principal, d.Name, text)
+	previewer, err := h.RA.NewPreviewer(v.Session.Principal, d.Name, text)
 	if err != nil {
 		return nil, err
 	}
@@ -353,8 +353,8 @@ func (pg *Handlers) previewProfile(ctx context.Context, v *kit.View, d editData,
 }
 
 // previewPlan shows why a request for changes would be refused, or whom they affect.
-func (pg *Handlers) previewPlan(ctx context.Context, v *kit.View, changes ...policy.Change) (*previewData, error) {
-	warnings, err := pg.PolicyPlanner.Plan(ctx, v.Session.Principal, changes)
+func (h *Handlers) previewPlan(ctx context.Context, v *kit.View, changes ...policy.Change) (*previewData, error) {
+	warnings, err := h.PolicyPlanner.Plan(ctx, v.Session.Principal, changes)
 	if problem := string(refusalText(err)); problem != "" {
 		problem = strings.TrimPrefix(problem, string(refusal.BadProposal)+": ")
 		if len(changes) == 1 { // the page names it
@@ -371,7 +371,7 @@ func (pg *Handlers) previewPlan(ctx context.Context, v *kit.View, changes ...pol
 		out.Warnings = append(out.Warnings, kit.Untrusted(w))
 	}
 
-	refused, err := pg.Describer.RefusedSigners(ctx, v.Session.Principal, changes)
+	refused, err := h.Describer.RefusedSigners(ctx, v.Session.Principal, changes)
 	if err != nil {
 		return nil, err
 	}

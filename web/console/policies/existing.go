@@ -40,18 +40,18 @@ func offers(choices []kit.Choice, value string) bool {
 }
 
 // existing lists what the form of a document can offer.
-func (pg *Handlers) existing(ctx context.Context, v *kit.View, kind feature.PolicyKind, name, document string) (*existing, error) {
+func (h *Handlers) existing(ctx context.Context, v *kit.View, kind feature.PolicyKind, name, document string) (*existing, error) {
 	e := &existing{choices: map[feature.Source][]kit.Choice{}}
 	if kind.Requesters != nil { // the example has lists even if the document cannot be read
 		e.lists = slices.Concat(kind.Requesters(name, []byte(document)), kind.Requesters("example", []byte(kind.Example)))
 	}
 
 	var err error
-	if e.choices[feature.ProfileNames], err = pg.profilesForRequests(ctx); err != nil {
+	if e.choices[feature.ProfileNames], err = h.profilesForRequests(ctx); err != nil {
 		return nil, err
 	}
 
-	issuers, err := pg.Registry.Issuers(ctx)
+	issuers, err := h.Registry.Issuers(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -61,9 +61,9 @@ func (pg *Handlers) existing(ctx context.Context, v *kit.View, kind feature.Poli
 		}
 	}
 
-	e.addKeys(v, pg.Cluster.Keys())
+	e.addKeys(v, h.Cluster.Keys())
 	e.addUsers(v)
-	if err := pg.addPrograms(ctx, v, e); err != nil {
+	if err := h.addPrograms(ctx, v, e); err != nil {
 		return nil, err
 	}
 
@@ -71,8 +71,8 @@ func (pg *Handlers) existing(ctx context.Context, v *kit.View, kind feature.Poli
 }
 
 // profilesForRequests lists the active profiles that certify the keys of clients.
-func (pg *Handlers) profilesForRequests(ctx context.Context) ([]kit.Choice, error) {
-	all, err := pg.inForce(ctx)
+func (h *Handlers) profilesForRequests(ctx context.Context) ([]kit.Choice, error) {
+	all, err := h.inForce(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -133,10 +133,10 @@ func (e *existing) addUsers(v *kit.View) {
 }
 
 // addPrograms adds the service accounts, the roles of logins, and the clients of ACME.
-func (pg *Handlers) addPrograms(ctx context.Context, v *kit.View, e *existing) error {
+func (h *Handlers) addPrograms(ctx context.Context, v *kit.View, e *existing) error {
 	e.addRequester(v, "machine:*")
 	if v.MayOn(rbac.ReadServiceAccounts, rbac.Resource{}) {
-		serviceAccounts, err := pg.ServiceAccounts.List(ctx)
+		serviceAccounts, err := h.ServiceAccounts.List(ctx)
 		if err != nil {
 			return err
 		}
@@ -149,7 +149,7 @@ func (pg *Handlers) addPrograms(ctx context.Context, v *kit.View, e *existing) e
 		}
 	}
 
-	set, err := pg.Policies.InForce(ctx)
+	set, err := h.Policies.InForce(ctx)
 	if err != nil {
 		return err
 	}

@@ -32,8 +32,8 @@ type listed struct {
 }
 
 // listOf returns the policies of a kind that are in force or drafted.
-func (pg *Handlers) listOf(ctx context.Context, v *kit.View, kind string) (rows []listed, err error) {
-	all, err := pg.inForce(ctx)
+func (h *Handlers) listOf(ctx context.Context, v *kit.View, kind string) (rows []listed, err error) {
+	all, err := h.inForce(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +44,7 @@ func (pg *Handlers) listOf(ctx context.Context, v *kit.View, kind string) (rows 
 		}
 	}
 
-	newest, err := pg.Policies.Versions(ctx, kind, "")
+	newest, err := h.Policies.Versions(ctx, kind, "")
 	if err != nil {
 		return nil, err
 	}
@@ -64,9 +64,9 @@ func (pg *Handlers) listOf(ctx context.Context, v *kit.View, kind string) (rows 
 }
 
 // profiles is GET /console/profiles.
-func (pg *Handlers) profiles(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) profiles(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("policies", "nav.policies", nil)
-	rows, err := pg.listOf(r.Context(), v, ca.ProfilePolicy)
+	rows, err := h.listOf(r.Context(), v, ca.ProfilePolicy)
 	if err != nil {
 		return err
 	}
@@ -94,9 +94,9 @@ func actsOnProfile(v *kit.View, row listed) []kit.ActionLink {
 }
 
 // provisioners is GET /console/acme/provisioners.
-func (pg *Handlers) provisioners(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) provisioners(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("acme", "provisioners.title", nil)
-	rows, err := pg.listOf(r.Context(), v, feature.ProvisionerPolicy)
+	rows, err := h.listOf(r.Context(), v, feature.ProvisionerPolicy)
 	if err != nil {
 		return err
 	}
@@ -126,9 +126,9 @@ type home struct {
 	Crumbs []kit.ActionLink
 }
 
-func (pg *Handlers) homeOf(v *kit.View, kind, name string) home {
+func (h *Handlers) homeOf(v *kit.View, kind, name string) home {
 	at, declared := v.Site.PolicyHome(kind)
-	ofKey := pg.kind(kind).OfKey
+	ofKey := h.kind(kind).OfKey
 	switch {
 	case ofKey:
 		at = kit.PolicyHome{Page: "keys", Text: "nav.keys", Permission: rbac.ReadKeys, To: urls.Keys.List()}
@@ -136,14 +136,14 @@ func (pg *Handlers) homeOf(v *kit.View, kind, name string) home {
 		at = kit.PolicyHome{Page: "policies", Text: "nav.policies", Permission: rbac.ReadPolicies, To: urls.Policies.Profiles()}
 	}
 
-	h := home{Page: at.Page}
+	place := home{Page: at.Page}
 	if v.Session.Principal.MaySome(at.Permission) && v.Site.Serves(at.To) {
-		h.Crumbs = []kit.ActionLink{{Text: v.Lang.Text(at.Text), To: at.To}}
+		place.Crumbs = []kit.ActionLink{{Text: v.Lang.Text(at.Text), To: at.To}}
 	}
 	if ofKey && v.MayOn(rbac.ReadKeys, rbac.Resource{Key: name}) {
-		h.Crumbs = append(h.Crumbs, kit.ActionLink{Text: name, To: urls.Policies.Governed(kind, name)})
+		place.Crumbs = append(place.Crumbs, kit.ActionLink{Text: name, To: urls.Policies.Governed(kind, name)})
 	}
-	return h
+	return place
 }
 
 // heading names a policy: "Profile tls-server", "Who may use orders".

@@ -24,16 +24,16 @@ type newPolicyData struct {
 }
 
 // newPolicyPage is GET /console/policies/new. Its form is submitted to the same URL, which then redirects to the editor.
-func (pg *Handlers) newPolicyPage(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) newPolicyPage(w http.ResponseWriter, r *kit.Request) error {
 	q := r.URL.Query()
 	kind, name, from := cmp.Or(q.Get("kind"), ca.ProfilePolicy), strings.TrimSpace(q.Get("name")), q.Get("from")
-	if _, err := pg.editable(r, kind); err != nil {
+	if _, err := h.editable(r, kind); err != nil {
 		return err
 	}
 
 	v := r.View("", "newpolicy."+kind, nil)
 	if urls.IsName(name) {
-		found, err := pg.versions(r.Context(), kind, name)
+		found, err := h.versions(r.Context(), kind, name)
 		if err != nil {
 			return err
 		}
@@ -51,11 +51,11 @@ func (pg *Handlers) newPolicyPage(w http.ResponseWriter, r *kit.Request) error {
 		return kit.Redirect(w, urls.Policies.Governed(kind, ""))
 	}
 
-	d := newPolicyData{Kind: kind, Name: kit.Sanitize(name, 64), Home: pg.homeOf(v, kind, "")}
+	d := newPolicyData{Kind: kind, Name: kit.Sanitize(name, 64), Home: h.homeOf(v, kind, "")}
 	v.Page = d.Home.Page
 	if kind == ca.ProfilePolicy {
 		var err error
-		if d.From, err = pg.profilesToCopy(r.Context(), v, cmp.Or(from, usualProfile)); err != nil {
+		if d.From, err = h.profilesToCopy(r.Context(), v, cmp.Or(from, usualProfile)); err != nil {
 			return err
 		}
 	}
@@ -63,8 +63,8 @@ func (pg *Handlers) newPolicyPage(w http.ResponseWriter, r *kit.Request) error {
 	return bundle.Show(w, http.StatusOK, "newpolicy", v.With(d))
 }
 
-func (pg *Handlers) profilesToCopy(ctx context.Context, v *kit.View, chosen string) (choices []kit.Choice, err error) {
-	all, err := pg.inForce(ctx)
+func (h *Handlers) profilesToCopy(ctx context.Context, v *kit.View, chosen string) (choices []kit.Choice, err error) {
+	all, err := h.inForce(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -84,12 +84,12 @@ func (pg *Handlers) profilesToCopy(ctx context.Context, v *kit.View, chosen stri
 }
 
 // firstText returns what a new policy begins with: for a profile the active profile that from names, and otherwise its kind's example.
-func (pg *Handlers) firstText(ctx context.Context, kind feature.PolicyKind, from string) ([]byte, error) {
+func (h *Handlers) firstText(ctx context.Context, kind feature.PolicyKind, from string) ([]byte, error) {
 	if kind.Name != ca.ProfilePolicy {
 		return []byte(kind.Example), nil
 	}
 
-	text, err := pg.activeText(ctx, kind.Name, cmp.Or(from, usualProfile))
+	text, err := h.activeText(ctx, kind.Name, cmp.Or(from, usualProfile))
 	switch {
 	case err != nil:
 		return nil, err

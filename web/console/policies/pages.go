@@ -28,30 +28,30 @@ type Handlers struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Handlers) Table() kit.Table {
-	policyFields, policyLists := editorFields(pg.Kinds)
+func (h *Handlers) Table() kit.Table {
+	policyFields, policyLists := editorFields(h.Kinds)
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
 			{Path: "/console/policies", Permission: rbac.ReadPolicies, Get: toProfiles},
-			{Path: "/console/profiles", Permission: rbac.ReadPolicies, Get: pg.profiles},
+			{Path: "/console/profiles", Permission: rbac.ReadPolicies, Get: h.profiles},
 			{
-				Path: "/console/acme/provisioners", Permission: rbac.ReadPolicies, Get: pg.provisioners,
+				Path: "/console/acme/provisioners", Permission: rbac.ReadPolicies, Get: h.provisioners,
 				Feature: feature.ACME, EvenIfOff: true,
 			},
-			{Path: "/console/policies/new", Permission: rbac.WritePolicies, Get: pg.newPolicyPage},
-			{Path: "/console/policies/{kind}/{name}", Permission: rbac.ReadPolicies, Get: pg.policyPage},
+			{Path: "/console/policies/new", Permission: rbac.WritePolicies, Get: h.newPolicyPage},
+			{Path: "/console/policies/{kind}/{name}", Permission: rbac.ReadPolicies, Get: h.policyPage},
 			{
 				Path: "/console/policies/{kind}/{name}/ask", Permission: rbac.Propose,
-				Post: pg.askPolicy, Fields: []string{"version", "act", "reason"},
+				Post: h.askPolicy, Fields: []string{"version", "act", "reason"},
 			},
 			{
 				Path: "/console/policies/{kind}/{name}/edit", Permission: rbac.WritePolicies,
-				Get: pg.editPolicyPage, Post: pg.editPolicy, MaxForm: kit.PolicyForm, Fields: policyFields, Lists: policyLists,
+				Get: h.editPolicyPage, Post: h.editPolicy, MaxForm: kit.PolicyForm, Fields: policyFields, Lists: policyLists,
 			},
 			{
 				Path: "/console/policies/{kind}/{name}/preview", Permission: rbac.WritePolicies,
-				Post: pg.previewPolicy, MaxForm: kit.PolicyForm, Fields: policyFields, Lists: policyLists,
+				Post: h.previewPolicy, MaxForm: kit.PolicyForm, Fields: policyFields, Lists: policyLists,
 			},
 		},
 		Menu: []kit.MenuItem{{
@@ -62,7 +62,7 @@ func (pg *Handlers) Table() kit.Table {
 			{Text: "newpolicy.profile", IsAction: true, AnyOf: []rbac.Permission{rbac.WritePolicies}, To: urls.Policies.New()},
 			{Text: "provisioners.title", AnyOf: []rbac.Permission{rbac.ReadPolicies}, To: urls.Policies.Provisioners()},
 		},
-		FindByName:      pg.findByName,
-		ComparePolicies: pg.compare,
+		FindByName:      h.findByName,
+		ComparePolicies: h.compare,
 	}
 }

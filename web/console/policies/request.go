@@ -24,9 +24,9 @@ import (
 )
 
 // askPolicy is POST /console/policies/{kind}/{name}/ask: it drafts the request to activate a version or retire the policy.
-func (pg *Handlers) askPolicy(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) askPolicy(w http.ResponseWriter, r *kit.Request) error {
 	kind, name := r.PathValue("kind"), r.PathValue("name")
-	found, err := pg.versions(r.Context(), kind, name)
+	found, err := h.versions(r.Context(), kind, name)
 	if err != nil {
 		return err
 	}
@@ -47,11 +47,11 @@ func (pg *Handlers) askPolicy(w http.ResponseWriter, r *kit.Request) error {
 		return kit.ErrBadForm
 	}
 
-	return pg.draftPolicy(w, r, change)
+	return h.draftPolicy(w, r, change)
 }
 
 // draftPolicy shows the request to the officers.
-func (pg *Handlers) draftPolicy(w http.ResponseWriter, r *kit.Request, change policy.Change) error {
+func (h *Handlers) draftPolicy(w http.ResponseWriter, r *kit.Request, change policy.Change) error {
 	j, err := jsonv1.Marshal(policy.Parameters{Changes: []policy.Change{change}}) // v2 would leave a document that is {} out
 	if err != nil {
 		return fmt.Errorf("encoding a change of policies: %w", err)
@@ -60,8 +60,8 @@ func (pg *Handlers) draftPolicy(w http.ResponseWriter, r *kit.Request, change po
 	if err != nil {
 		return kit.InvalidRequest(err)
 	}
-	page := pg.policyView(r, change.Kind, change.Name).Page
-	return pg.Drafts.ShowEncoded(w, r, page, admin.ChangePolicy, []string{change.Act()}, parameters)
+	page := h.policyView(r, change.Kind, change.Name).Page
+	return h.Drafts.ShowEncoded(w, r, page, admin.ChangePolicy, []string{change.Act()}, parameters)
 }
 
 // refusalText tells the user why a document is invalid. It returns "" for any other error.
@@ -74,18 +74,18 @@ func refusalText(err error) kit.Untrusted {
 }
 
 // compare shows officers how changes differ from the policies that are active, or were when their request was decided.
-func (pg *Handlers) compare(ctx context.Context, v *kit.View, changes []policy.Change) (out []kit.Explanation, _ error) {
+func (h *Handlers) compare(ctx context.Context, v *kit.View, changes []policy.Change) (out []kit.Explanation, _ error) {
 	for _, change := range changes {
 		e := kit.Explanation{Title: heading(v, change.Kind, change.Name)}
-		before, err := pg.textBefore(ctx, change, v.DecidedAt)
+		before, err := h.textBefore(ctx, change, v.DecidedAt)
 		if err != nil {
 			return nil, err
 		}
 
 		e.IsNew = before == nil
-		endsAccess := pg.kind(change.Kind).EndsAccess(change)
+		endsAccess := h.kind(change.Kind).EndsAccess(change)
 		if !endsAccess { // otherwise its rules would seem to be lifted
-			e.Changes = changedFields(v, pg.kind(change.Kind), before, change.Document)
+			e.Changes = changedFields(v, h.kind(change.Kind), before, change.Document)
 		}
 
 		if change.Document == nil {
@@ -100,7 +100,7 @@ func (pg *Handlers) compare(ctx context.Context, v *kit.View, changes []policy.C
 			}
 			e.Diff = diffLines(text, indentJSON(change.Document))
 			e.Same = e.Diff == nil
-			e.RequestTitle = pg.retirement(change, before)
+			e.RequestTitle = h.retirement(change, before)
 		}
 
 		out = append(out, e)
@@ -110,8 +110,8 @@ func (pg *Handlers) compare(ctx context.Context, v *kit.View, changes []policy.C
 }
 
 // retirement returns the title of a change that does nothing but retire versions of an encryption key.
-func (pg *Handlers) retirement(change policy.Change, before []byte) phrase.Phrase {
-	if !pg.kind(change.Kind).RetiresVersions {
+func (h *Handlers) retirement(change policy.Change, before []byte) phrase.Phrase {
+	if !h.kind(change.Kind).RetiresVersions {
 		return phrase.Phrase{}
 	}
 
@@ -128,12 +128,12 @@ func (pg *Handlers) retirement(change policy.Change, before []byte) phrase.Phras
 }
 
 // textBefore returns the text that a change replaced at an audit log entry, or with 0 the text that it would replace now.
-func (pg *Handlers) textBefore(ctx context.Context, change policy.Change, entry uint64) ([]byte, error) {
+func (h *Handlers) textBefore(ctx context.Context, change policy.Change, entry uint64) ([]byte, error) {
 	if entry == 0 {
-		return pg.activeText(ctx, change.Kind, change.Name)
+		return h.activeText(ctx, change.Kind, change.Name)
 	}
 
-	all, err := pg.Policies.Versions(ctx, change.Kind, change.Name)
+	all, err := h.Policies.Versions(ctx, change.Kind, change.Name)
 	if err != nil {
 		return nil, err
 	}

@@ -18,27 +18,27 @@ import (
 )
 
 // kind returns the declaration of a kind, or the zero value if there is none.
-func (pg *Handlers) kind(name string) feature.PolicyKind {
-	kind, _ := pg.Kinds.Find(name)
+func (h *Handlers) kind(name string) feature.PolicyKind {
+	kind, _ := h.Kinds.Find(name)
 	return kind
 }
 
 func policyKind(v *kit.View, kind string) string { return v.Label("policy.", kind) }
 
 // inForce lists all active policies, including the built-in ones.
-func (pg *Handlers) inForce(ctx context.Context) ([]policy.Document, error) {
-	set, err := pg.Policies.InForce(ctx)
+func (h *Handlers) inForce(ctx context.Context) ([]policy.Document, error) {
+	set, err := h.Policies.InForce(ctx)
 	if err != nil {
 		return nil, err
 	}
-	all := slices.DeleteFunc(ca.WithBuiltinProfiles(set.All()), func(d policy.Document) bool { return feature.IsWithheld(pg.Withheld, d) })
+	all := slices.DeleteFunc(ca.WithBuiltinProfiles(set.All()), func(d policy.Document) bool { return feature.IsWithheld(h.Withheld, d) })
 	slices.SortStableFunc(all, func(a, b policy.Document) int { return cmp.Compare(a.Name, b.Name) })
 	return all, nil
 }
 
 // activeText is the text of a policy that is in force, nil if none is.
-func (pg *Handlers) activeText(ctx context.Context, kind, name string) ([]byte, error) {
-	all, err := pg.inForce(ctx)
+func (h *Handlers) activeText(ctx context.Context, kind, name string) ([]byte, error) {
+	all, err := h.inForce(ctx)
 	for _, d := range all {
 		if d.Kind == kind && d.Name == name {
 			return d.JSON, err
@@ -86,23 +86,23 @@ func newPolicyRow(v *kit.View, d policy.Document) policyRow {
 }
 
 // versions are the versions of one policy, newest first, with the built-in version.
-func (pg *Handlers) versions(ctx context.Context, kind, name string) ([]policy.Document, error) {
-	if pg.kind(kind).Example == "" || !urls.IsName(name) {
+func (h *Handlers) versions(ctx context.Context, kind, name string) ([]policy.Document, error) {
+	if h.kind(kind).Example == "" || !urls.IsName(name) {
 		return nil, kit.ErrNotFound
 	}
 
-	found, err := pg.Policies.Versions(ctx, kind, name)
+	found, err := h.Policies.Versions(ctx, kind, name)
 	if err != nil {
 		return nil, err
 	}
 
-	set, err := pg.Policies.InForce(ctx)
+	set, err := h.Policies.InForce(ctx)
 	if err != nil {
 		return nil, err
 	}
 
 	for _, d := range ca.BuiltinProfiles(set.All()) {
-		if kind == d.Kind && name == d.Name && !feature.IsWithheld(pg.Withheld, d) {
+		if kind == d.Kind && name == d.Name && !feature.IsWithheld(h.Withheld, d) {
 			if slices.ContainsFunc(found, func(d policy.Document) bool { return d.State == policy.Active }) {
 				d.State = policy.Replaced
 			}
@@ -135,14 +135,14 @@ type policyData struct {
 }
 
 // policyPage is GET /console/policies/{kind}/{name}: its versions, one version in full, and what it would change.
-func (pg *Handlers) policyPage(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) policyPage(w http.ResponseWriter, r *kit.Request) error {
 	ctx, kind, name := r.Context(), r.PathValue("kind"), r.PathValue("name")
-	found, err := pg.versions(ctx, kind, name)
+	found, err := h.versions(ctx, kind, name)
 	if err != nil {
 		return err
 	}
 
-	declared := pg.kind(kind)
+	declared := h.kind(kind)
 	isOff := !r.Site.Features.Has(declared.Feature)
 	if len(found) == 0 {
 		if !isImplied(declared, name) || isOff {
@@ -151,7 +151,7 @@ func (pg *Handlers) policyPage(w http.ResponseWriter, r *kit.Request) error {
 		found = []policy.Document{implied(kind, name)}
 	}
 
-	v := pg.policyView(r, kind, name)
+	v := h.policyView(r, kind, name)
 	at, err := findVersion(found, r.URL.Query().Get("version"))
 	if err != nil {
 		return err
@@ -160,7 +160,7 @@ func (pg *Handlers) policyPage(w http.ResponseWriter, r *kit.Request) error {
 	d := policyData{
 		Kind:     kind,
 		Name:     name,
-		Home:     pg.homeOf(v, kind, name),
+		Home:     h.homeOf(v, kind, name),
 		Settings: settings(v, declared, found[at].JSON),
 		Text:     kit.Snippet(indentJSON(found[at].JSON)),
 		Active:   found[at].State == policy.Active,
@@ -185,7 +185,7 @@ func (pg *Handlers) policyPage(w http.ResponseWriter, r *kit.Request) error {
 		d.Duplicate = urls.Policies.Duplicate(name)
 	}
 
-	before, err := pg.activeText(ctx, kind, name)
+	before, err := h.activeText(ctx, kind, name)
 	if err != nil {
 		return err
 	}
@@ -226,9 +226,9 @@ func isImplied(kind feature.PolicyKind, name string) bool {
 }
 
 // policyView starts a page about one policy.
-func (pg *Handlers) policyView(r *kit.Request, kind, name string) *kit.View {
+func (h *Handlers) policyView(r *kit.Request, kind, name string) *kit.View {
 	v := r.View("", "policy.title", nil)
-	v.Page, v.Title = pg.homeOf(v, kind, name).Page, heading(v, kind, name)
+	v.Page, v.Title = h.homeOf(v, kind, name).Page, heading(v, kind, name)
 	return v
 }
 

@@ -25,25 +25,25 @@ type Handlers struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Handlers) Table() kit.Table {
+func (h *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
-			{Path: "/console/machines", Permission: rbac.ReadServiceAccounts, Get: pg.list},
+			{Path: "/console/machines", Permission: rbac.ReadServiceAccounts, Get: h.list},
 			{
 				Path: "/console/machines/new", Permission: rbac.ManageServiceAccounts, StepUp: true,
-				Get: pg.newServiceAccountPage, Post: pg.newServiceAccount, Fields: officers.RoleFields("name", "days", "token_days"),
+				Get: h.newServiceAccountPage, Post: h.newServiceAccount, Fields: officers.RoleFields("name", "days", "token_days"),
 				Lists: officers.RoleLists(),
 			},
 			{
 				Path: "/console/machines/{id}/rotate", Permission: rbac.ManageServiceAccounts, StepUp: true,
-				Get: pg.rotatePage, Post: pg.rotate, Fields: []string{"overlap", "token_days", "token_digest", "reason"},
+				Get: h.rotatePage, Post: h.rotate, Fields: []string{"overlap", "token_days", "token_digest", "reason"},
 			},
-			pg.adoptForm().Route(),
-			pg.revokeForm().Route(),
+			h.adoptForm().Route(),
+			h.revokeForm().Route(),
 			{
 				Path: "/console/machines/revoke", Permission: rbac.ManageServiceAccounts, Keeps: urls.KeepTicked, StepUp: true,
-				Get: pg.revokeMany, Post: pg.revokeMany, Fields: []string{"reason"},
+				Get: h.revokeMany, Post: h.revokeMany, Fields: []string{"reason"},
 			},
 		},
 		Menu: []kit.MenuItem{{
@@ -56,6 +56,6 @@ func (pg *Handlers) Table() kit.Table {
 				To: urls.ServiceAccounts.New(),
 			},
 		},
-		FindByName: pg.findByName,
+		FindByName: h.findByName,
 	}
 }

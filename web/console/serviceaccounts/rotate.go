@@ -23,8 +23,8 @@ type rotateData struct {
 }
 
 // rotatePage is GET /console/machines/{id}/rotate.
-func (pg *Handlers) rotatePage(w http.ResponseWriter, r *kit.Request) error {
-	m, err := pg.findServiceAccount(r.Context(), r)
+func (h *Handlers) rotatePage(w http.ResponseWriter, r *kit.Request) error {
+	m, err := h.findServiceAccount(r.Context(), r)
 	if err != nil {
 		return err
 	}
@@ -35,11 +35,11 @@ func (pg *Handlers) rotatePage(w http.ResponseWriter, r *kit.Request) error {
 
 // rotate is POST /console/machines/{id}/rotate. For an account of the organisation it shows a token first, and drafts the request
 // when the form comes back with that token's digest.
-func (pg *Handlers) rotate(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) rotate(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
-	m, err := pg.findServiceAccount(ctx, r)
+	m, err := h.findServiceAccount(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -49,7 +49,7 @@ func (pg *Handlers) rotate(w http.ResponseWriter, r *kit.Request) error {
 	how := admin.Rotation{Overlap: duration(d.Overlap, time.Hour), TokenLifetime: duration(d.TokenDays, 24*time.Hour)}
 	switch digest := r.Fields.Get("token_digest"); {
 	case digest != "":
-		return pg.Drafts.Show(w, r, "machines", admin.RotateAccount, admin.RotateServiceAccountParameters{
+		return h.Drafts.Show(w, r, "machines", admin.RotateAccount, admin.RotateServiceAccountParameters{
 			RenewedServiceAccount: m.Renewed(), TokenDigest: digest,
 			Overlap: int32(how.Overlap / time.Second), TokenLifetime: int32(how.TokenLifetime / time.Second),
 		})
@@ -59,7 +59,7 @@ func (pg *Handlers) rotate(w http.ResponseWriter, r *kit.Request) error {
 			d.Digest = admin.TokenDigest(d.Token)
 		}
 	default:
-		d.Token, _, err = pg.ServiceAccounts.RotateToken(ctx, r.Session.Principal, m.AccountID(), how)
+		d.Token, _, err = h.ServiceAccounts.RotateToken(ctx, r.Session.Principal, m.AccountID(), how)
 	}
 
 	status := http.StatusOK
@@ -86,17 +86,17 @@ func duration(field string, unit time.Duration) time.Duration {
 	return time.Duration(n) * unit
 }
 
-func (pg *Handlers) adoptForm() kit.Form {
+func (h *Handlers) adoptForm() kit.Form {
 	return kit.Form{
 		Path: "/console/machines/{id}/adopt", Permission: rbac.Propose, Page: "machines", Parent: urls.ServiceAccounts.List(),
 		Title: "adoptmachine.title", Explanation: "adoptmachine.means", Button: "machine.review", ButtonID: "do-ask",
 		Inputs:  []kit.Input{{Name: "reason", Label: "revoke.reason", MaxLength: 256}},
-		Prepare: pg.prepareAdopt, Submit: pg.adopt,
+		Prepare: h.prepareAdopt, Submit: h.adopt,
 	}
 }
 
-func (pg *Handlers) prepareAdopt(r *kit.Request, v *kit.View, page *kit.FormPage) error {
-	m, err := pg.findServiceAccount(r.Context(), r)
+func (h *Handlers) prepareAdopt(r *kit.Request, v *kit.View, page *kit.FormPage) error {
+	m, err := h.findServiceAccount(r.Context(), r)
 	if err != nil {
 		return err
 	}
@@ -107,10 +107,10 @@ func (pg *Handlers) prepareAdopt(r *kit.Request, v *kit.View, page *kit.FormPage
 }
 
 // adopt is POST /console/machines/{id}/adopt: it drafts the request.
-func (pg *Handlers) adopt(w http.ResponseWriter, r *kit.Request) error {
-	m, err := pg.findServiceAccount(r.Context(), r)
+func (h *Handlers) adopt(w http.ResponseWriter, r *kit.Request) error {
+	m, err := h.findServiceAccount(r.Context(), r)
 	if err != nil {
 		return err
 	}
-	return pg.Drafts.Show(w, r, "machines", admin.AdoptAccount, admin.AdoptServiceAccountParameters{RenewedServiceAccount: m.Renewed()})
+	return h.Drafts.Show(w, r, "machines", admin.AdoptAccount, admin.AdoptServiceAccountParameters{RenewedServiceAccount: m.Renewed()})
 }

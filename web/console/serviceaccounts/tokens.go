@@ -105,8 +105,8 @@ func newServiceAccountRow(v *kit.View, m admin.ServiceAccount) serviceAccountRow
 }
 
 // list is GET /console/machines.
-func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
-	all, err := pg.ServiceAccounts.List(r.Context())
+func (h *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
+	all, err := h.ServiceAccounts.List(r.Context())
 	if err != nil {
 		return err
 	}
@@ -135,9 +135,9 @@ type newServiceAccountData struct {
 }
 
 // newServiceAccountPage is GET /console/machines/new.
-func (pg *Handlers) newServiceAccountPage(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) newServiceAccountPage(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("machines", "newmachine.title", nil)
-	form, err := officers.NewRolesForm(r.Context(), pg.Core, v, nil)
+	form, err := officers.NewRolesForm(r.Context(), h.Core, v, nil)
 	if err != nil {
 		return err
 	}
@@ -145,7 +145,7 @@ func (pg *Handlers) newServiceAccountPage(w http.ResponseWriter, r *kit.Request)
 }
 
 // newServiceAccount is POST /console/machines/new. The token is shown only in this response.
-func (pg *Handlers) newServiceAccount(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) newServiceAccount(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
@@ -159,14 +159,14 @@ func (pg *Handlers) newServiceAccount(w http.ResponseWriter, r *kit.Request) err
 	}
 
 	for _, role := range roles {
-		if _, exists := pg.key(role.Key); role.Key != "" && !exists {
+		if _, exists := h.key(role.Key); role.Key != "" && !exists {
 			err = errors.Join(err, errors.New(v.Lang.Text("newmachine.noKey", kit.Untrusted(role.Key))))
 			break
 		}
 	}
 	if err == nil {
 		var m admin.ServiceAccount
-		d.Token, m, err = pg.ServiceAccounts.NewRenewableToken(ctx, r.Session.Principal, d.Name, roles,
+		d.Token, m, err = h.ServiceAccounts.NewRenewableToken(ctx, r.Session.Principal, d.Name, roles,
 			time.Duration(days)*24*time.Hour, duration(d.TokenDays, 24*time.Hour))
 		var denial *refusal.Error
 		if err != nil && !errors.As(err, &denial) {
@@ -178,13 +178,13 @@ func (pg *Handlers) newServiceAccount(w http.ResponseWriter, r *kit.Request) err
 		}
 
 		d.ServiceAccount = newServiceAccountRow(v, m)
-		d.Panes = v.Panes(pg.lines(v, m, d.Token))
+		d.Panes = v.Panes(h.lines(v, m, d.Token))
 	}
 
 	status := http.StatusOK
 	if err != nil {
 		status, d.Problem, d.Token = http.StatusUnprocessableEntity, kit.Untrusted(err.Error()), ""
-		if d.Roles, err = officers.NewRolesForm(ctx, pg.Core, v, roles); err != nil {
+		if d.Roles, err = officers.NewRolesForm(ctx, h.Core, v, roles); err != nil {
 			return err
 		}
 	}
@@ -194,8 +194,8 @@ func (pg *Handlers) newServiceAccount(w http.ResponseWriter, r *kit.Request) err
 }
 
 // key finds any version of a key.
-func (pg *Handlers) key(name string) (hsmstore.KeyInfo, bool) {
-	for _, k := range pg.Cluster.Keys() {
+func (h *Handlers) key(name string) (hsmstore.KeyInfo, bool) {
+	for _, k := range h.Cluster.Keys() {
 		if setup.KeyName(k.Name) == name && k.State != hsmstore.KeyDestroyed {
 			return k, true
 		}
@@ -204,31 +204,31 @@ func (pg *Handlers) key(name string) (hsmstore.KeyInfo, bool) {
 }
 
 // lines returns what connects a new service account: for the key that its roles are about, or else to log in.
-func (pg *Handlers) lines(v *kit.View, m admin.ServiceAccount, token string) []connect.Snippet {
-	_, hasAWS := pg.key(connect.AWSKey)
+func (h *Handlers) lines(v *kit.View, m admin.ServiceAccount, token string) []connect.Snippet {
+	_, hasAWS := h.key(connect.AWSKey)
 	options := connect.Options{Name: m.Name, AWS: hasAWS}
 
 	for _, role := range m.Roles {
-		key, ok := pg.key(role.Key)
+		key, ok := h.key(role.Key)
 		if !ok {
 			continue
 		}
 
 		lacks := func(a rbac.Assignment) bool { return !slices.Contains(m.Roles, a) }
-		at := slices.IndexFunc(pg.Features.Templates(), func(o connect.Template) bool {
+		at := slices.IndexFunc(h.Features.Templates(), func(o connect.Template) bool {
 			return slices.Contains(o.Purposes, key.Purpose.String()) && !slices.ContainsFunc(o.Assignments(role.Key), lacks)
 		})
 		if at >= 0 {
-			options.Use, options.Key, options.Purpose = pg.Features.Templates()[at].Use, role.Key, key.Purpose.String()
+			options.Use, options.Key, options.Purpose = h.Features.Templates()[at].Use, role.Key, key.Purpose.String()
 			break
 		}
 	}
-	return pg.Features.Templates().Lines(v.Site.Shell.Site(), options, connect.Credential{Token: token})
+	return h.Features.Templates().Lines(v.Site.Shell.Site(), options, connect.Credential{Token: token})
 }
 
 // findServiceAccount finds the current credential of the account in the path.
-func (pg *Handlers) findServiceAccount(ctx context.Context, r *kit.Request) (admin.ServiceAccount, error) {
-	all, err := pg.ServiceAccounts.List(ctx)
+func (h *Handlers) findServiceAccount(ctx context.Context, r *kit.Request) (admin.ServiceAccount, error) {
+	all, err := h.ServiceAccounts.List(ctx)
 	if err != nil {
 		return admin.ServiceAccount{}, err
 	}
@@ -239,23 +239,23 @@ func (pg *Handlers) findServiceAccount(ctx context.Context, r *kit.Request) (adm
 	return all[i], nil
 }
 
-func (pg *Handlers) revokeForm() kit.Form {
+func (h *Handlers) revokeForm() kit.Form {
 	return kit.Form{
 		Path: "/console/machines/{id}/revoke", Permission: rbac.ManageServiceAccounts, StepUp: true,
 		Page: "machines", Parent: urls.ServiceAccounts.List(),
 		Title: "revokemachine.title", Explanation: "revokemachine.means", Button: "revokemachine.do", ButtonID: "do-revoke", Danger: true,
 		Inputs:  []kit.Input{kit.ActionReason, {Name: "replaced", Label: "revokemachine.replaced", Type: kit.Checkbox}},
-		Prepare: pg.prepareRevoke, Submit: pg.revokeServiceAccount,
+		Prepare: h.prepareRevoke, Submit: h.revokeServiceAccount,
 	}
 }
 
-func (pg *Handlers) prepareRevoke(r *kit.Request, v *kit.View, page *kit.FormPage) error {
-	m, err := pg.findServiceAccount(r.Context(), r)
+func (h *Handlers) prepareRevoke(r *kit.Request, v *kit.View, page *kit.FormPage) error {
+	m, err := h.findServiceAccount(r.Context(), r)
 	if err != nil {
 		return err
 	}
 
-	all, err := pg.ServiceAccounts.List(r.Context())
+	all, err := h.ServiceAccounts.List(r.Context())
 	if err != nil {
 		return err
 	}
@@ -272,12 +272,12 @@ func (pg *Handlers) prepareRevoke(r *kit.Request, v *kit.View, page *kit.FormPag
 }
 
 // revokeServiceAccount is POST /console/machines/{id}/revoke.
-func (pg *Handlers) revokeServiceAccount(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) revokeServiceAccount(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
-	revoke := pg.ServiceAccounts.Revoke
+	revoke := h.ServiceAccounts.Revoke
 	if r.Fields.Get("replaced") != "" {
-		revoke = pg.ServiceAccounts.EndOverlap
+		revoke = h.ServiceAccounts.EndOverlap
 	}
 	if err := revoke(ctx, r.Session.Principal, r.PathValue("id"), strings.TrimSpace(r.Fields.Get("reason"))); err != nil {
 		return err
@@ -286,8 +286,8 @@ func (pg *Handlers) revokeServiceAccount(w http.ResponseWriter, r *kit.Request) 
 }
 
 // revokeMany is GET and POST /console/machines/revoke.
-func (pg *Handlers) revokeMany(w http.ResponseWriter, r *kit.Request) error {
-	all, err := pg.ServiceAccounts.List(r.Context())
+func (h *Handlers) revokeMany(w http.ResponseWriter, r *kit.Request) error {
+	all, err := h.ServiceAccounts.List(r.Context())
 	if err != nil {
 		return err
 	}
@@ -301,17 +301,17 @@ func (pg *Handlers) revokeMany(w http.ResponseWriter, r *kit.Request) error {
 			return "", kit.ErrNotFound
 		},
 		Do: func(ctx context.Context, r *kit.Request, id string) error {
-			return pg.ServiceAccounts.Revoke(ctx, r.Session.Principal, id, strings.TrimSpace(r.Fields.Get("reason")))
+			return h.ServiceAccounts.Revoke(ctx, r.Session.Principal, id, strings.TrimSpace(r.Fields.Get("reason")))
 		},
 	}.Serve(w, r)
 }
 
 // findByName finds service accounts for Ctrl-K.
-func (pg *Handlers) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, _ error) {
+func (h *Handlers) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, _ error) {
 	if !v.MayOn(rbac.ReadServiceAccounts, rbac.Resource{}) {
 		return nil, nil
 	}
-	all, err := pg.ServiceAccounts.List(ctx)
+	all, err := h.ServiceAccounts.List(ctx)
 	for _, m := range all {
 		if len(out) < 2*kit.MaxHits && m.Replaced.IsZero() && kit.Matches(m.Name, q) {
 			out = append(out, v.Hit("nav.machines", m.Name, urls.ServiceAccounts.List()))

@@ -22,12 +22,12 @@ type Handlers struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Handlers) Table() kit.Table {
+func (h *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
-			{Path: "/console/settings", Permission: rbac.ReadSettings, Get: pg.settings},
-			{Path: "/console/settings/notices/{target}/test", Permission: rbac.TestNotifications, Post: pg.testNotification},
+			{Path: "/console/settings", Permission: rbac.ReadSettings, Get: h.settings},
+			{Path: "/console/settings/notices/{target}/test", Permission: rbac.TestNotifications, Post: h.testNotification},
 		},
 		Menu: []kit.MenuItem{{
 			Page: "settings", Text: "nav.settings", Icon: "settings", Shortcut: "t",

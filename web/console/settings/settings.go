@@ -25,16 +25,16 @@ type settingRow struct {
 }
 
 // settings is GET /console/settings.
-func (pg *Handlers) settings(w http.ResponseWriter, r *kit.Request) error {
-	return pg.showSettings(w, r, settingsData{})
+func (h *Handlers) settings(w http.ResponseWriter, r *kit.Request) error {
+	return h.showSettings(w, r, settingsData{})
 }
 
-func (pg *Handlers) showSettings(w http.ResponseWriter, r *kit.Request, d settingsData) error {
+func (h *Handlers) showSettings(w http.ResponseWriter, r *kit.Request, d settingsData) error {
 	v := r.View("settings", "settings.title", nil)
-	s := pg.Node.Settings()
+	s := h.Node.Settings()
 	d.Version, d.Node = kit.Untrusted(s.Version), kit.Untrusted(s.Node)
 	d.Started = v.Timestamp(s.Started)
-	d.Notifications = pg.NotificationTargets
+	d.Notifications = h.NotificationTargets
 
 	for _, one := range s.Values {
 		d.Values = append(d.Values,
@@ -47,7 +47,7 @@ func (pg *Handlers) showSettings(w http.ResponseWriter, r *kit.Request, d settin
 }
 
 // testNotification is POST /console/settings/notices/{target}/test.
-func (pg *Handlers) testNotification(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) testNotification(w http.ResponseWriter, r *kit.Request) error {
 	if !r.Session.Principal.May(rbac.ReadSettings, rbac.Resource{}) {
 		return r.Forbidden(rbac.ReadSettings)
 	}
@@ -56,7 +56,7 @@ func (pg *Handlers) testNotification(w http.ResponseWriter, r *kit.Request) erro
 	defer cancel()
 
 	target := r.PathValue("target")
-	known, err := pg.Node.TestNotification(ctx, target)
+	known, err := h.Node.TestNotification(ctx, target)
 	if !known {
 		return kit.ErrNotFound
 	}
@@ -66,5 +66,5 @@ func (pg *Handlers) testNotification(w http.ResponseWriter, r *kit.Request) erro
 		d.Refused = kit.Untrusted(err.Error())
 	}
 
-	return pg.showSettings(w, r, d)
+	return h.showSettings(w, r, d)
 }

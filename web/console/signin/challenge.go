@@ -30,15 +30,15 @@ const (
 // NewChallenge returns 16 random bytes, the expiry in Unix seconds (u64), and an HMAC-SHA-256 over both and the purpose. Any
 // node can check it without having stored it, and issuing challenges costs the database nothing. It is longer than the digest
 // that passkeys sign to vote, so a signature for one never counts for the other.
-func (pg *Handlers) NewChallenge(purpose string) []byte {
+func (h *Handlers) NewChallenge(purpose string) []byte {
 	b := make([]byte, 16, 56)
 	rand.Read(b)
-	b = binary.BigEndian.AppendUint64(b, uint64(pg.Now().Add(ChallengeTime).Unix()))
-	return append(b, pg.challengeMAC(purpose, b)...)
+	b = binary.BigEndian.AppendUint64(b, uint64(h.Now().Add(ChallengeTime).Unix()))
+	return append(b, h.challengeMAC(purpose, b)...)
 }
 
-func (pg *Handlers) challengeMAC(purpose string, b []byte) []byte {
-	m := hmac.New(sha256.New, pg.Secret)
+func (h *Handlers) challengeMAC(purpose string, b []byte) []byte {
+	m := hmac.New(sha256.New, h.Secret)
 	fmt.Fprintf(m, "chancery/challenge/v1\n%s\n", purpose)
 	m.Write(b)
 	return m.Sum(nil)
@@ -47,12 +47,12 @@ func (pg *Handlers) challengeMAC(purpose string, b []byte) []byte {
 var errChallenge = errors.New("the challenge is not ours, for something else, too old, or was answered before")
 
 // checkChallenge checks that a response is about a challenge of ours that can still be answered.
-func (pg *Handlers) checkChallenge(purpose string, response []byte) ([]byte, error) {
+func (h *Handlers) checkChallenge(purpose string, response []byte) ([]byte, error) {
 	b, err := passkey.Challenge(response)
 	if err != nil {
 		return nil, err
 	}
-	if len(b) != 56 || !hmac.Equal(b[24:], pg.challengeMAC(purpose, b[:24])) || !pg.Now().Before(expiryOf(b)) {
+	if len(b) != 56 || !hmac.Equal(b[24:], h.challengeMAC(purpose, b[:24])) || !h.Now().Before(expiryOf(b)) {
 		return nil, errChallenge
 	}
 	return b, nil
@@ -63,8 +63,8 @@ func expiryOf(challenge []byte) time.Time {
 }
 
 // spendChallenge marks a correctly answered challenge as used, on all nodes.
-func (pg *Handlers) spendChallenge(ctx context.Context, challenge []byte) error {
-	err := pg.Sessions.Store.Write(ctx, sessions.Spend{Challenge: sha256.Sum256(challenge), Expires: expiryOf(challenge), At: pg.Now()})
+func (h *Handlers) spendChallenge(ctx context.Context, challenge []byte) error {
+	err := h.Sessions.Store.Write(ctx, sessions.Spend{Challenge: sha256.Sum256(challenge), Expires: expiryOf(challenge), At: h.Now()})
 	if errors.Is(err, audit.ErrExists) {
 		return errChallenge
 	}
@@ -76,15 +76,15 @@ type refusedPasskey struct{ error }
 
 // verifyAssertion verifies an assertion over a challenge for a purpose and spends the challenge. A
 // *refusedPasskey is the visitor's fault.
-func (pg *Handlers) verifyAssertion(
+func (h *Handlers) verifyAssertion(
 	ctx context.Context, purpose, response string, userList quorum.UserList,
 ) (quorum.Officer, []byte, error) {
-	challenge, err := pg.checkChallenge(purpose, []byte(response))
+	challenge, err := h.checkChallenge(purpose, []byte(response))
 	if err != nil {
 		return quorum.Officer{}, nil, &refusedPasskey{err}
 	}
 
-	user, err := pg.userMaker(ctx)
+	user, err := h.userMaker(ctx)
 	if err != nil {
 		return quorum.Officer{}, nil, err
 	}
@@ -103,7 +103,7 @@ func (pg *Handlers) verifyAssertion(
 		return o, nil, &refusedPasskey{errors.New("the passkey is nobody's")}
 	}
 
-	if err := pg.spendChallenge(ctx, challenge); errors.Is(err, errChallenge) {
+	if err := h.spendChallenge(ctx, challenge); errors.Is(err, errChallenge) {
 		return o, nil, &refusedPasskey{err}
 	} else if err != nil {
 		return o, nil, err
@@ -114,8 +114,8 @@ func (pg *Handlers) verifyAssertion(
 
 // userMaker returns a function from a name to its WebAuthn user. The handle reveals nothing about the person, and differs
 // between CAs, because authenticators keep one passkey per handle.
-func (pg *Handlers) userMaker(ctx context.Context) (func(name string) passkey.User, error) {
-	terms, err := pg.Approvals.Terms(ctx)
+func (h *Handlers) userMaker(ctx context.Context) (func(name string) passkey.User, error) {
+	terms, err := h.Approvals.Terms(ctx)
 	return func(name string) passkey.User {
 		handle := audit.Digest("user", append(terms.Ledger[:], name...))
 		return passkey.User{Handle: handle[:], Name: name}

@@ -34,39 +34,39 @@ type enrolData struct {
 }
 
 // enrolPage is GET /console/enrol.
-func (pg *Handlers) enrolPage(w http.ResponseWriter, r *kit.Request) error {
-	return pg.showEnrol(w, r, http.StatusOK, enrolData{})
+func (h *Handlers) enrolPage(w http.ResponseWriter, r *kit.Request) error {
+	return h.showEnrol(w, r, http.StatusOK, enrolData{})
 }
 
-func (pg *Handlers) showEnrol(w http.ResponseWriter, r *kit.Request, status int, d enrolData) error {
+func (h *Handlers) showEnrol(w http.ResponseWriter, r *kit.Request, status int, d enrolData) error {
 	return bundle.Show(w, status, "enrol", r.View("", "enrol.title", d))
 }
 
 // findEnrolment finds the enrolment of the secret that a form has. Guesses are limited.
-func (pg *Handlers) findEnrolment(ctx context.Context, w http.ResponseWriter, r *kit.Request) (admin.Enrolment, enrolData, error) {
-	if wait, ok := pg.allowAttempt(w, r, "enrol"); !ok {
+func (h *Handlers) findEnrolment(ctx context.Context, w http.ResponseWriter, r *kit.Request) (admin.Enrolment, enrolData, error) {
+	if wait, ok := h.allowAttempt(w, r, "enrol"); !ok {
 		return admin.Enrolment{}, enrolData{Problem: "signin.wait", Minutes: int(wait/time.Minute) + 1}, nil
 	}
 
 	secret := strings.TrimSpace(r.Fields.Get("secret"))
-	e, err := pg.Enrolments.Find(ctx, secret)
+	e, err := h.Enrolments.Find(ctx, secret)
 	var denial *refusal.Error
 	if errors.As(err, &denial) {
-		pg.Recorder.Refused(audit.Refusal{Kind: "console:enrol", Detail: "unknown link", Client: r.ClientAddr()})
+		h.Recorder.Refused(audit.Refusal{Kind: "console:enrol", Detail: "unknown link", Client: r.ClientAddr()})
 		return e, enrolData{Problem: "enrol.unknown"}, nil
 	}
 
-	pg.attempts.refund("enrol", r.Addr())
+	h.attempts.refund("enrol", r.Addr())
 	if err != nil {
 		return e, enrolData{}, err
 	}
 
-	d := pg.newEnrolData(r, secret, e)
-	d.AtOnce, err = pg.admitsAtOnce(ctx, e)
+	d := h.newEnrolData(r, secret, e)
+	d.AtOnce, err = h.admitsAtOnce(ctx, e)
 	return e, d, err
 }
 
-func (pg *Handlers) newEnrolData(r *kit.Request, secret string, e admin.Enrolment) enrolData {
+func (h *Handlers) newEnrolData(r *kit.Request, secret string, e admin.Enrolment) enrolData {
 	v := r.View("", "enrol.title", nil)
 	d := enrolData{Secret: secret, Name: kit.Untrusted(e.Name), By: kit.Untrusted(e.By), Expires: v.Timestamp(e.Expires)}
 	for _, a := range e.Roles {
@@ -93,18 +93,18 @@ func (d enrolData) status() int {
 }
 
 // enrolShow is POST /console/enrol: it shows the invitation and changes nothing.
-func (pg *Handlers) enrolShow(w http.ResponseWriter, r *kit.Request) error {
-	_, d, err := pg.findEnrolment(r.Context(), w, r)
+func (h *Handlers) enrolShow(w http.ResponseWriter, r *kit.Request) error {
+	_, d, err := h.findEnrolment(r.Context(), w, r)
 	if err != nil {
 		return err
 	}
-	return pg.showEnrol(w, r, d.status(), d)
+	return h.showEnrol(w, r, d.status(), d)
 }
 
 // enrolOptions is POST /console/enrol/options: what script needs to make a passkey.
-func (pg *Handlers) enrolOptions(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) enrolOptions(w http.ResponseWriter, r *kit.Request) error {
 	ctx := r.Context()
-	e, d, err := pg.findEnrolment(ctx, w, r)
+	e, d, err := h.findEnrolment(ctx, w, r)
 	if err != nil {
 		return err
 	}
@@ -112,21 +112,21 @@ func (pg *Handlers) enrolOptions(w http.ResponseWriter, r *kit.Request) error {
 		return kit.Failure{Status: d.status(), Text: "error.enrol"}
 	}
 
-	rp, err := pg.relyingParty(ctx)
+	rp, err := h.relyingParty(ctx)
 	if err != nil {
 		return err
 	}
 
-	user, err := pg.userMaker(ctx)
+	user, err := h.userMaker(ctx)
 	if err != nil {
 		return err
 	}
 
-	have, err := pg.existingCredentials(ctx, e)
+	have, err := h.existingCredentials(ctx, e)
 	if err != nil {
 		return err
 	}
-	b, err := rp.CreationOptions(user(e.Name), have, pg.NewChallenge(toEnrol+e.ID))
+	b, err := rp.CreationOptions(user(e.Name), have, h.NewChallenge(toEnrol+e.ID))
 	if err != nil {
 		return err
 	}
@@ -135,42 +135,42 @@ func (pg *Handlers) enrolOptions(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // existingCredentials are the credentials that the user of an enrolment has already.
-func (pg *Handlers) existingCredentials(ctx context.Context, e admin.Enrolment) (have [][]byte, err error) {
-	h, err := pg.Approvals.UserLists(ctx)
+func (h *Handlers) existingCredentials(ctx context.Context, e admin.Enrolment) (have [][]byte, err error) {
+	userLists, err := h.Approvals.UserLists(ctx)
 	if err != nil {
 		return nil, err
 	}
-	o, _ := h.Current().Officer(e.Name)
+	o, _ := userLists.Current().Officer(e.Name)
 	return append(credentials(o), credentials(quorum.Officer{Passkeys: e.Passkeys})...), nil
 }
 
 // enrolPasskey is POST /console/enrol/passkey: a passkey was made.
-func (pg *Handlers) enrolPasskey(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) enrolPasskey(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
-	e, d, err := pg.findEnrolment(ctx, w, r)
+	e, d, err := h.findEnrolment(ctx, w, r)
 	if err != nil {
 		return err
 	}
 	if d.Problem != "" {
-		return pg.showEnrol(w, r, d.status(), d)
+		return h.showEnrol(w, r, d.status(), d)
 	}
-	if d, err = pg.addPasskey(ctx, r, e, d); err != nil {
+	if d, err = h.addPasskey(ctx, r, e, d); err != nil {
 		return err
 	}
 
-	return pg.showEnrol(w, r, d.status(), d)
+	return h.showEnrol(w, r, d.status(), d)
 }
 
 // addPasskey stores the passkey of the form, or sets the problem of the page.
-func (pg *Handlers) addPasskey(ctx context.Context, r *kit.Request, e admin.Enrolment, d enrolData) (enrolData, error) {
-	k, err := pg.verifyCreation(ctx, e, r.Fields.Get("assertion"))
+func (h *Handlers) addPasskey(ctx context.Context, r *kit.Request, e admin.Enrolment, d enrolData) (enrolData, error) {
+	k, err := h.verifyCreation(ctx, e, r.Fields.Get("assertion"))
 	var refused *refusedPasskey
 	var denial *refusal.Error
 	if err == nil {
 		k.Label = audit.Text(strings.TrimSpace(r.Fields.Get("label")), 64)
-		e, err = pg.Enrolments.AddPasskey(ctx, d.Secret, k)
+		e, err = h.Enrolments.AddPasskey(ctx, d.Secret, k)
 	}
 
 	switch {
@@ -182,25 +182,25 @@ func (pg *Handlers) addPasskey(ctx context.Context, r *kit.Request, e admin.Enro
 	case err != nil:
 		return d, err
 	default:
-		d = pg.newEnrolData(r, d.Secret, e)
+		d = h.newEnrolData(r, d.Secret, e)
 	}
 
 	return d, nil
 }
 
 // verifyCreation verifies a passkey that was made for an enrolment, and spends the challenge.
-func (pg *Handlers) verifyCreation(ctx context.Context, e admin.Enrolment, response string) (quorum.Passkey, error) {
-	challenge, err := pg.checkChallenge(toEnrol+e.ID, []byte(response))
+func (h *Handlers) verifyCreation(ctx context.Context, e admin.Enrolment, response string) (quorum.Passkey, error) {
+	challenge, err := h.checkChallenge(toEnrol+e.ID, []byte(response))
 	if err != nil {
 		return quorum.Passkey{}, &refusedPasskey{err}
 	}
 
-	user, err := pg.userMaker(ctx)
+	user, err := h.userMaker(ctx)
 	if err != nil {
 		return quorum.Passkey{}, err
 	}
 
-	rp, err := pg.relyingParty(ctx)
+	rp, err := h.relyingParty(ctx)
 	if err != nil {
 		return quorum.Passkey{}, err
 	}
@@ -209,7 +209,7 @@ func (pg *Handlers) verifyCreation(ctx context.Context, e admin.Enrolment, respo
 		return k, &refusedPasskey{err}
 	}
 
-	if err := pg.spendChallenge(ctx, challenge); errors.Is(err, errChallenge) {
+	if err := h.spendChallenge(ctx, challenge); errors.Is(err, errChallenge) {
 		return k, &refusedPasskey{err}
 	} else if err != nil {
 		return k, err
@@ -220,33 +220,33 @@ func (pg *Handlers) verifyCreation(ctx context.Context, e admin.Enrolment, respo
 
 // enrolFinish is POST /console/enrol/finish: it closes the link. The form says how many passkeys the page showed. Passkeys are
 // never removed, so one added since then changes the number.
-func (pg *Handlers) enrolFinish(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) enrolFinish(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
-	e, d, err := pg.findEnrolment(ctx, w, r)
+	e, d, err := h.findEnrolment(ctx, w, r)
 	if err != nil {
 		return err
 	}
 	if d.Problem != "" {
-		return pg.showEnrol(w, r, d.status(), d)
+		return h.showEnrol(w, r, d.status(), d)
 	}
 
 	seen, err := strconv.Atoi(r.Fields.Get("passkeys"))
 	if err != nil || seen != len(e.Passkeys) {
 		d.Problem = "enrol.meanwhile"
-		return pg.showEnrol(w, r, d.status(), d)
+		return h.showEnrol(w, r, d.status(), d)
 	}
 	if len(e.Passkeys) < 2 && !d.Own && r.Fields.Get("alone") != "yes" {
 		d.Problem = "enrol.oneOnly"
-		return pg.showEnrol(w, r, d.status(), d)
+		return h.showEnrol(w, r, d.status(), d)
 	}
 
-	_, _, err = pg.Enrolments.Finish(ctx, d.Secret, seen)
+	_, _, err = h.Enrolments.Finish(ctx, d.Secret, seen)
 	var denial *refusal.Error
 	if errors.As(err, &denial) {
 		d.Problem, d.Detail = "enrol.refused", kit.Untrusted(r.Lang.Refusal(denial))
-		return pg.showEnrol(w, r, d.status(), d)
+		return h.showEnrol(w, r, d.status(), d)
 	}
 	if err != nil {
 		return err
@@ -257,63 +257,63 @@ func (pg *Handlers) enrolFinish(w http.ResponseWriter, r *kit.Request) error {
 		return kit.Redirect(w, urls.Account.Page())
 	}
 
-	return pg.showWaiting(w, r, e)
+	return h.showWaiting(w, r, e)
 }
 
 // admitsAtOnce reports whether a link is for the first user on a development server.
-func (pg *Handlers) admitsAtOnce(ctx context.Context, e admin.Enrolment) (bool, error) {
-	if pg.Admit == nil || e.By != quorum.AdminToken || len(e.Passkeys) > 0 {
+func (h *Handlers) admitsAtOnce(ctx context.Context, e admin.Enrolment) (bool, error) {
+	if h.Admit == nil || e.By != quorum.AdminToken || len(e.Passkeys) > 0 {
 		return false, nil
 	}
-	h, err := pg.Approvals.UserLists(ctx)
+	userLists, err := h.Approvals.UserLists(ctx)
 	if err != nil {
 		return false, err
 	}
-	return !h.Current().Enrolled(), nil
+	return !userLists.Current().Enrolled(), nil
 }
 
 // enrolAndEnter is POST /console/enrol/enter: it takes a new passkey, has it approved and signs its owner in. Creating the passkey
 // has verified the user as a sign-in does.
-func (pg *Handlers) enrolAndEnter(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) enrolAndEnter(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
-	e, d, err := pg.findEnrolment(ctx, w, r)
+	e, d, err := h.findEnrolment(ctx, w, r)
 	if err != nil {
 		return err
 	}
 	if d.Problem != "" {
-		return pg.showEnrol(w, r, d.status(), d)
+		return h.showEnrol(w, r, d.status(), d)
 	}
 	if !d.AtOnce {
 		return kit.ErrNotFound
 	}
 
-	if d, err = pg.addPasskey(ctx, r, e, d); err != nil {
+	if d, err = h.addPasskey(ctx, r, e, d); err != nil {
 		return err
 	}
 	if d.Problem != "" {
-		return pg.showEnrol(w, r, d.status(), d)
+		return h.showEnrol(w, r, d.status(), d)
 	}
 
-	e, request, err := pg.Enrolments.Finish(ctx, d.Secret, 1)
+	e, request, err := h.Enrolments.Finish(ctx, d.Secret, 1)
 	if err != nil {
 		return err
 	}
-	if err := pg.Admit(ctx, request.ID); err != nil {
+	if err := h.Admit(ctx, request.ID); err != nil {
 		r.Site.Log.Warn("the first person waits for the officers", "id", r.ID, "err", err)
-		return kit.Redirect(w, urls.SignIn.Waiting(pg.ticket(e.ID)))
+		return kit.Redirect(w, urls.SignIn.Waiting(h.ticket(e.ID)))
 	}
 
-	h, err := pg.Approvals.UserLists(ctx)
+	userLists, err := h.Approvals.UserLists(ctx)
 	if err != nil {
 		return err
 	}
 
-	o, _, ok := h.Current().ByPasskey(e.Passkeys[0].ID)
+	o, _, ok := userLists.Current().ByPasskey(e.Passkeys[0].ID)
 	if !ok {
-		return kit.Redirect(w, urls.SignIn.Waiting(pg.ticket(e.ID)))
+		return kit.Redirect(w, urls.SignIn.Waiting(h.ticket(e.ID)))
 	}
 
-	return pg.enter(ctx, w, r, h.Current(), o, e.Passkeys[0].ID, urls.Return{})
+	return h.enter(ctx, w, r, userLists.Current(), o, e.Passkeys[0].ID, urls.Return{})
 }

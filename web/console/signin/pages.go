@@ -33,37 +33,37 @@ type Handlers struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Handlers) Table() kit.Table {
+func (h *Handlers) Table() kit.Table {
 	return kit.Table{
 		Bundle: bundle,
 		Routes: []kit.Route{
-			{Path: "/console/sign-in", Permission: kit.Public, Get: pg.signInPage, Post: pg.signIn, Fields: []string{"assertion", "to"}},
-			{Path: "/console/sign-in/options", Permission: kit.Public, NoSession: true, Get: pg.signInOptions},
-			{Path: "/console/signed-in", Permission: kit.Public, Get: pg.signedInCheck},
-			{Path: "/console/oidc/start", Permission: kit.Public, Get: pg.providerStart},
-			{Path: "/console/oidc/callback", Permission: kit.Public, NoSession: true, Get: pg.providerCallback},
-			{Path: "/console/sign-out", Permission: kit.SignedIn, Post: pg.signOut},
+			{Path: "/console/sign-in", Permission: kit.Public, Get: h.signInPage, Post: h.signIn, Fields: []string{"assertion", "to"}},
+			{Path: "/console/sign-in/options", Permission: kit.Public, NoSession: true, Get: h.signInOptions},
+			{Path: "/console/signed-in", Permission: kit.Public, Get: h.signedInCheck},
+			{Path: "/console/oidc/start", Permission: kit.Public, Get: h.providerStart},
+			{Path: "/console/oidc/callback", Permission: kit.Public, NoSession: true, Get: h.providerCallback},
+			{Path: "/console/sign-out", Permission: kit.SignedIn, Post: h.signOut},
 			{
 				Path: "/console/step-up", Permission: kit.SignedIn, NoReturn: true,
-				Get: pg.stepUpPage, Post: pg.stepUp, Fields: []string{"assertion", "to"},
+				Get: h.stepUpPage, Post: h.stepUp, Fields: []string{"assertion", "to"},
 			},
-			{Path: "/console/step-up/options", Permission: kit.SignedIn, NoReturn: true, Get: pg.stepUpOptions},
-			{Path: "/console/enrol", Permission: kit.Public, Get: pg.enrolPage, Post: pg.enrolShow, Fields: []string{"secret"}},
-			{Path: "/console/enrol/options", Permission: kit.Public, NoSession: true, Post: pg.enrolOptions, Fields: []string{"secret"}},
+			{Path: "/console/step-up/options", Permission: kit.SignedIn, NoReturn: true, Get: h.stepUpOptions},
+			{Path: "/console/enrol", Permission: kit.Public, Get: h.enrolPage, Post: h.enrolShow, Fields: []string{"secret"}},
+			{Path: "/console/enrol/options", Permission: kit.Public, NoSession: true, Post: h.enrolOptions, Fields: []string{"secret"}},
 			{
 				Path: "/console/enrol/passkey", Permission: kit.Public,
-				Post: pg.enrolPasskey, Fields: []string{"secret", "label", "assertion"},
+				Post: h.enrolPasskey, Fields: []string{"secret", "label", "assertion"},
 			},
-			{Path: "/console/enrol/finish", Permission: kit.Public, Post: pg.enrolFinish, Fields: []string{"secret", "passkeys", "alone"}},
-			{Path: "/console/enrol/enter", Permission: kit.Public, Post: pg.enrolAndEnter, Fields: []string{"secret", "assertion"}},
-			{Path: "/console/enrol/waiting", Permission: kit.Public, Polled: true, Get: pg.waitingPage},
+			{Path: "/console/enrol/finish", Permission: kit.Public, Post: h.enrolFinish, Fields: []string{"secret", "passkeys", "alone"}},
+			{Path: "/console/enrol/enter", Permission: kit.Public, Post: h.enrolAndEnter, Fields: []string{"secret", "assertion"}},
+			{Path: "/console/enrol/waiting", Permission: kit.Public, Polled: true, Get: h.waitingPage},
 		},
 	}
 }
 
 // Validate refuses a secret that is too short.
-func (pg *Handlers) Validate() error {
-	if len(pg.Secret) < 32 {
+func (h *Handlers) Validate() error {
+	if len(h.Secret) < 32 {
 		return errors.New("console: Secret must be at least 32 bytes")
 	}
 	return nil

@@ -25,108 +25,108 @@ type signInData struct {
 }
 
 // signInPage is GET /console/sign-in.
-func (pg *Handlers) signInPage(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) signInPage(w http.ResponseWriter, r *kit.Request) error {
 	to := r.Site.Returns.Parse(r.URL.Query().Get("to"))
 	if r.Session != nil {
 		return kit.Redirect(w, to.Path())
 	}
-	return pg.showSignIn(w, r, http.StatusOK, signInData{To: to})
+	return h.showSignIn(w, r, http.StatusOK, signInData{To: to})
 }
 
-func (pg *Handlers) showSignIn(w http.ResponseWriter, r *kit.Request, status int, d signInData) error {
-	h, err := pg.Approvals.UserLists(r.Context())
+func (h *Handlers) showSignIn(w http.ResponseWriter, r *kit.Request, status int, d signInData) error {
+	userLists, err := h.Approvals.UserLists(r.Context())
 	if err != nil {
 		return err
 	}
-	d.Nobody, d.OIDC = !h.Current().Enrolled(), pg.Provider != nil
+	d.Nobody, d.OIDC = !userLists.Current().Enrolled(), h.Provider != nil
 	return bundle.Show(w, status, "signin", r.View("", "signin.title", d))
 }
 
 // signInOptions is GET /console/sign-in/options: what script needs to ask for a passkey.
 // It names no credential, so it says the same to everybody.
-func (pg *Handlers) signInOptions(w http.ResponseWriter, r *kit.Request) error {
-	rp, err := pg.relyingParty(r.Context())
+func (h *Handlers) signInOptions(w http.ResponseWriter, r *kit.Request) error {
+	rp, err := h.relyingParty(r.Context())
 	if err != nil {
 		return err
 	}
-	b, err := rp.RequestOptions(pg.NewChallenge(toSignIn), nil)
+	b, err := rp.RequestOptions(h.NewChallenge(toSignIn), nil)
 	if err != nil {
 		return err
 	}
 	return kit.SendJSON(w, b)
 }
 
-func (pg *Handlers) relyingParty(ctx context.Context) (passkey.RP, error) {
-	id, origins, err := pg.Enrolments.RP(ctx)
+func (h *Handlers) relyingParty(ctx context.Context) (passkey.RP, error) {
+	id, origins, err := h.Enrolments.RP(ctx)
 	return passkey.RP{ID: id, Origins: origins}, err
 }
 
 // allowAttempt counts an attempt before it is made; when there were too many, it tells how long to
 // wait.
-func (pg *Handlers) allowAttempt(w http.ResponseWriter, r *kit.Request, kind string) (time.Duration, bool) {
-	wait, ok := pg.attempts.allow(kind, r.Addr(), pg.Now())
+func (h *Handlers) allowAttempt(w http.ResponseWriter, r *kit.Request, kind string) (time.Duration, bool) {
+	wait, ok := h.attempts.allow(kind, r.Addr(), h.Now())
 	if !ok {
 		w.Header().Set("Retry-After", strconv.Itoa(int(wait/time.Second)+1))
 		r.Site.Log.Warn("too many failed attempts", "id", r.ID, "kind", kind, "remote", r.Addr())
-		pg.Recorder.Refused(audit.Refusal{Kind: "console:" + kind, Detail: "too many attempts", Client: r.ClientAddr()})
+		h.Recorder.Refused(audit.Refusal{Kind: "console:" + kind, Detail: "too many attempts", Client: r.ClientAddr()})
 	}
 	return wait, ok
 }
 
 // signIn is POST /console/sign-in. Every passkey that is refused gets the same answer, whether it is known or not; only the proven holder
 // of a passkey that waits for approval learns more. The session is always new, whatever cookie came with the request (session fixation).
-func (pg *Handlers) signIn(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) signIn(w http.ResponseWriter, r *kit.Request) error {
 	to := r.Site.Returns.Parse(r.Fields.Get("to"))
-	if wait, ok := pg.allowAttempt(w, r, "sign-in"); !ok {
-		return pg.showSignIn(w, r, http.StatusTooManyRequests,
+	if wait, ok := h.allowAttempt(w, r, "sign-in"); !ok {
+		return h.showSignIn(w, r, http.StatusTooManyRequests,
 			signInData{To: to, Problem: "signin.wait", Minutes: int(wait/time.Minute) + 1})
 	}
 
 	ctx, cancel := r.Detach()
 	defer cancel()
 
-	h, err := pg.Approvals.UserLists(ctx)
+	userLists, err := h.Approvals.UserLists(ctx)
 	if err != nil {
 		return err
 	}
 
-	userList := h.Current()
-	o, credential, err := pg.verifyAssertion(ctx, toSignIn, r.Fields.Get("assertion"), userList)
+	userList := userLists.Current()
+	o, credential, err := h.verifyAssertion(ctx, toSignIn, r.Fields.Get("assertion"), userList)
 	var refused *refusedPasskey
 	if errors.As(err, &refused) {
-		waiting, err := pg.waitingEnrolment(ctx, h, r.Fields.Get("assertion"))
+		waiting, err := h.waitingEnrolment(ctx, userLists, r.Fields.Get("assertion"))
 		if err != nil {
 			return err
 		}
 		if waiting != "" {
-			pg.attempts.refund("sign-in", r.Addr())
-			return kit.Redirect(w, urls.SignIn.Waiting(pg.ticket(waiting)))
+			h.attempts.refund("sign-in", r.Addr())
+			return kit.Redirect(w, urls.SignIn.Waiting(h.ticket(waiting)))
 		}
 
 		r.Site.Log.Warn("failed sign-in", "id", r.ID, "remote", r.Addr(), "err", refused.error)
-		pg.Recorder.Refused(audit.Refusal{Kind: "console:sign-in", Detail: "passkey refused", Client: r.ClientAddr()})
-		return pg.showSignIn(w, r, http.StatusUnauthorized, signInData{To: to, Problem: "signin.wrong"})
+		h.Recorder.Refused(audit.Refusal{Kind: "console:sign-in", Detail: "passkey refused", Client: r.ClientAddr()})
+		return h.showSignIn(w, r, http.StatusUnauthorized, signInData{To: to, Problem: "signin.wrong"})
 	}
 
-	pg.attempts.refund("sign-in", r.Addr())
+	h.attempts.refund("sign-in", r.Addr())
 	if err != nil {
 		return err
 	}
 
-	return pg.enter(ctx, w, r, userList, o, credential, to)
+	return h.enter(ctx, w, r, userList, o, credential, to)
 }
 
 // enter records a sign-in and opens its session.
-func (pg *Handlers) enter(
+func (h *Handlers) enter(
 	ctx context.Context, w http.ResponseWriter, r *kit.Request, userList quorum.UserList, o quorum.Officer, credential []byte,
 	to urls.Return,
 ) error {
 	op := audit.NewOpID()
 	entry := audit.Session{ID: op, Requester: quorum.OfficerRequester(o.Name), Client: r.ClientAddr()}
-	if err := pg.Recorder.Session(ctx, entry); err != nil {
+	if err := h.Recorder.Session(ctx, entry); err != nil {
 		return fmt.Errorf("recording a sign-in: %w", err)
 	}
-	if err := pg.Sessions.OpenForOfficer(ctx, w, r, userList, o, credential, op); err != nil {
+	if err := h.Sessions.OpenForOfficer(ctx, w, r, userList, o, credential, op); err != nil {
 		return err
 	}
 	r.Site.Log.Info("signed in", "id", r.ID, "officer", o.Name, "remote", r.Addr())
@@ -135,22 +135,22 @@ func (pg *Handlers) enter(
 
 // signedInCheck is GET /console/signed-in: where a sign-in leads, to see whether the
 // browser kept the cookie. It does not over plain HTTP to another host than localhost.
-func (pg *Handlers) signedInCheck(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) signedInCheck(w http.ResponseWriter, r *kit.Request) error {
 	to := r.Site.Returns.Parse(r.URL.Query().Get("to"))
 	if r.Session == nil {
-		return pg.showSignIn(w, r, http.StatusBadRequest, signInData{To: to, Problem: "signin.noCookie"})
+		return h.showSignIn(w, r, http.StatusBadRequest, signInData{To: to, Problem: "signin.noCookie"})
 	}
 	return kit.Redirect(w, to.Path())
 }
 
 // signOut is POST /console/sign-out. The user is signed out even if the audit log cannot record it.
-func (pg *Handlers) signOut(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) signOut(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
-	if err := pg.Sessions.Close(ctx, w, r); err != nil {
+	if err := h.Sessions.Close(ctx, w, r); err != nil {
 		return err
 	}
-	if err := pg.Recorder.Session(ctx,
+	if err := h.Recorder.Session(ctx,
 		audit.Session{ID: r.Session.Op, Requester: r.Session.Principal.Requester(), Client: r.ClientAddr(), Out: true}); err != nil {
 		r.Site.Log.Error("a sign-out could not be recorded", "id", r.ID, "err", err)
 	}

@@ -45,16 +45,16 @@ func newFlowCookie(value string, age int) *http.Cookie {
 
 // providerStart is GET /console/oidc/start: it redirects to the provider. A user who is already signed in must authenticate
 // again there.
-func (pg *Handlers) providerStart(w http.ResponseWriter, r *kit.Request) error {
-	if pg.Provider == nil {
+func (h *Handlers) providerStart(w http.ResponseWriter, r *kit.Request) error {
+	if h.Provider == nil {
 		return kit.ErrNotFound
 	}
 
 	to := r.Site.Returns.Parse(r.URL.Query().Get("to"))
-	address, f, err := pg.Provider.Start(r.Context(), pg.Now(), r.Session != nil)
+	address, f, err := h.Provider.Start(r.Context(), h.Now(), r.Session != nil)
 	if err != nil {
 		r.Site.Log.Error("the OpenID provider cannot be asked", "id", r.ID, "err", err)
-		return pg.showSignIn(w, r, http.StatusBadGateway, signInData{To: to, Problem: "oidc.away"})
+		return h.showSignIn(w, r, http.StatusBadGateway, signInData{To: to, Problem: "oidc.away"})
 	}
 
 	instead := ""
@@ -71,37 +71,37 @@ func (pg *Handlers) providerStart(w http.ResponseWriter, r *kit.Request) error {
 
 // providerCallback is GET /console/oidc/callback. The answer is a page and not a redirect:
 // the browser comes from another site, and would not send our strict cookie along.
-func (pg *Handlers) providerCallback(w http.ResponseWriter, r *kit.Request) error {
-	if pg.Provider == nil {
+func (h *Handlers) providerCallback(w http.ResponseWriter, r *kit.Request) error {
+	if h.Provider == nil {
 		return kit.ErrNotFound
 	}
 	if len(r.CookiesNamed(flowCookie)) == 0 { // there is nothing to guess at: other sites can make a browser ask this
-		return pg.showSignIn(w, r, http.StatusUnauthorized, signInData{Problem: "oidc.refused"})
+		return h.showSignIn(w, r, http.StatusUnauthorized, signInData{Problem: "oidc.refused"})
 	}
 
 	http.SetCookie(w, newFlowCookie("", -1))
-	if wait, ok := pg.allowAttempt(w, r, "oidc"); !ok {
-		return pg.showSignIn(w, r, http.StatusTooManyRequests, signInData{Problem: "signin.wait", Minutes: int(wait/time.Minute) + 1})
+	if wait, ok := h.allowAttempt(w, r, "oidc"); !ok {
+		return h.showSignIn(w, r, http.StatusTooManyRequests, signInData{Problem: "signin.wait", Minutes: int(wait/time.Minute) + 1})
 	}
 
 	ctx, cancel := r.Detach()
 	defer cancel()
 
-	who, to, instead, err := pg.finishFlow(ctx, r)
+	who, to, instead, err := h.finishFlow(ctx, r)
 	if errors.Is(err, oidc.ErrRefused) {
 		r.Site.Log.Warn("failed sign-in with the OpenID provider", "id", r.ID, "remote", r.Addr(), "err", err)
-		pg.Recorder.Refused(audit.Refusal{Kind: "console:oidc", Detail: "refused", Client: r.ClientAddr()})
-		return pg.showSignIn(w, r, http.StatusUnauthorized, signInData{To: to, Problem: "oidc.refused"})
+		h.Recorder.Refused(audit.Refusal{Kind: "console:oidc", Detail: "refused", Client: r.ClientAddr()})
+		return h.showSignIn(w, r, http.StatusUnauthorized, signInData{To: to, Problem: "oidc.refused"})
 	}
 
-	pg.attempts.refund("oidc", r.Addr())
+	h.attempts.refund("oidc", r.Addr())
 	if err != nil {
 		r.Site.Log.Error("the OpenID provider cannot be asked", "id", r.ID, "err", err)
-		return pg.showSignIn(w, r, http.StatusBadGateway, signInData{To: to, Problem: "oidc.away"})
+		return h.showSignIn(w, r, http.StatusBadGateway, signInData{To: to, Problem: "oidc.away"})
 	}
 
 	op := audit.NewOpID()
-	if err := pg.Recorder.Session(ctx, audit.Session{ID: op, Requester: who.Principal().Requester(), Client: r.ClientAddr()}); err != nil {
+	if err := h.Recorder.Session(ctx, audit.Session{ID: op, Requester: who.Principal().Requester(), Client: r.ClientAddr()}); err != nil {
 		return fmt.Errorf("recording a sign-in: %w", err)
 	}
 
@@ -110,17 +110,17 @@ func (pg *Handlers) providerCallback(w http.ResponseWriter, r *kit.Request) erro
 		return err
 	}
 
-	now := pg.Now()
+	now := h.Now()
 	if who.At.After(now) {
 		who.At = now
 	}
 
-	err = pg.Sessions.Open(ctx, w, r, instead, sessions.Session{
+	err = h.Sessions.Open(ctx, w, r, instead, sessions.Session{
 		Kind:          sessions.OIDC,
 		Subject:       who.Subject,
 		Credential:    []byte{},
 		Roles:         roles,
-		Entry:         pg.Provider.Fingerprint(),
+		Entry:         h.Provider.Fingerprint(),
 		Authenticated: who.At,
 		Op:            op,
 	})
@@ -133,7 +133,7 @@ func (pg *Handlers) providerCallback(w http.ResponseWriter, r *kit.Request) erro
 }
 
 // finishFlow returns the user of a callback, the return address, and the browser's previous session.
-func (pg *Handlers) finishFlow(ctx context.Context, r *kit.Request) (who oidc.Person, to urls.Return, had sessions.ID, err error) {
+func (h *Handlers) finishFlow(ctx context.Context, r *kit.Request) (who oidc.Person, to urls.Return, had sessions.ID, err error) {
 	cookies := r.CookiesNamed(flowCookie)
 	if len(cookies) != 1 {
 		return who, to, had, fmt.Errorf("%w: there is no sign-in in progress in this browser", oidc.ErrRefused)
@@ -156,6 +156,6 @@ func (pg *Handlers) finishFlow(ctx context.Context, r *kit.Request) (who oidc.Pe
 		return who, to, had, fmt.Errorf("%w: the answer cannot be read", oidc.ErrRefused)
 	}
 
-	who, err = pg.Provider.Finish(ctx, pg.Now(), f, query)
+	who, err = h.Provider.Finish(ctx, h.Now(), f, query)
 	return who, to, had, err
 }

@@ -22,27 +22,27 @@ type stepUpData struct {
 }
 
 // stepUpPage is GET /console/step-up.
-func (pg *Handlers) stepUpPage(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) stepUpPage(w http.ResponseWriter, r *kit.Request) error {
 	if r.Session.Kind == sessions.OIDC { // these users have no passkey here
 		to := r.Site.Returns.Parse(r.URL.Query().Get("to"))
 		return kit.Redirect(w, urls.SignIn.ProviderStart(to))
 	}
-	return pg.showStepUp(w, r, http.StatusOK, stepUpData{To: r.Site.Returns.Parse(r.URL.Query().Get("to"))})
+	return h.showStepUp(w, r, http.StatusOK, stepUpData{To: r.Site.Returns.Parse(r.URL.Query().Get("to"))})
 }
 
-func (pg *Handlers) showStepUp(w http.ResponseWriter, r *kit.Request, status int, d stepUpData) error {
+func (h *Handlers) showStepUp(w http.ResponseWriter, r *kit.Request, status int, d stepUpData) error {
 	return bundle.Show(w, status, "stepup", r.View("", "stepup.title", d))
 }
 
 func stepUpPurpose(s *kit.Session) string { return toStepUp + hex.EncodeToString(s.ID[:]) }
 
 // stepUpOptions is GET /console/step-up/options.
-func (pg *Handlers) stepUpOptions(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) stepUpOptions(w http.ResponseWriter, r *kit.Request) error {
 	if r.Session.Kind != sessions.Officer {
 		return kit.ErrNotFound
 	}
 	rp := passkey.RP{ID: r.Session.UserList.RPID, Origins: r.Session.UserList.Origins}
-	b, err := rp.RequestOptions(pg.NewChallenge(stepUpPurpose(r.Session)), credentials(r.Session.Officer))
+	b, err := rp.RequestOptions(h.NewChallenge(stepUpPurpose(r.Session)), credentials(r.Session.Officer))
 	if err != nil {
 		return err
 	}
@@ -58,21 +58,21 @@ func credentials(o quorum.Officer) (out [][]byte) {
 
 // stepUp is POST /console/step-up: the same person shows a passkey again, and the session
 // gets a new id.
-func (pg *Handlers) stepUp(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) stepUp(w http.ResponseWriter, r *kit.Request) error {
 	if r.Session.Kind != sessions.Officer {
 		return kit.ErrNotFound
 	}
 
 	to := r.Site.Returns.Parse(r.Fields.Get("to"))
-	if wait, ok := pg.allowAttempt(w, r, "step-up"); !ok {
-		return pg.showStepUp(w, r, http.StatusTooManyRequests,
+	if wait, ok := h.allowAttempt(w, r, "step-up"); !ok {
+		return h.showStepUp(w, r, http.StatusTooManyRequests,
 			stepUpData{To: to, Problem: "signin.wait", Minutes: int(wait/time.Minute) + 1})
 	}
 
 	ctx, cancel := r.Detach()
 	defer cancel()
 
-	o, _, err := pg.verifyAssertion(ctx, stepUpPurpose(r.Session), r.Fields.Get("assertion"), r.Session.UserList)
+	o, _, err := h.verifyAssertion(ctx, stepUpPurpose(r.Session), r.Fields.Get("assertion"), r.Session.UserList)
 	if err == nil && o.Name != r.Session.Officer.Name {
 		err = &refusedPasskey{errors.New("the passkey is another officer's")}
 	}
@@ -80,15 +80,15 @@ func (pg *Handlers) stepUp(w http.ResponseWriter, r *kit.Request) error {
 	var refused *refusedPasskey
 	if errors.As(err, &refused) {
 		r.Site.Log.Warn("failed step-up", "id", r.ID, "officer", r.Session.Officer.Name, "remote", r.Addr(), "err", refused.error)
-		pg.Recorder.Refused(audit.Refusal{Kind: "console:step-up", Detail: "passkey refused", Client: r.ClientAddr()})
-		return pg.showStepUp(w, r, http.StatusUnauthorized, stepUpData{To: to, Problem: "signin.wrong"})
+		h.Recorder.Refused(audit.Refusal{Kind: "console:step-up", Detail: "passkey refused", Client: r.ClientAddr()})
+		return h.showStepUp(w, r, http.StatusUnauthorized, stepUpData{To: to, Problem: "signin.wrong"})
 	}
 
-	pg.attempts.refund("step-up", r.Addr())
+	h.attempts.refund("step-up", r.Addr())
 	if err != nil {
 		return err
 	}
-	if err := pg.Sessions.Rotate(ctx, w, r); err != nil {
+	if err := h.Sessions.Rotate(ctx, w, r); err != nil {
 		return err
 	}
 

@@ -33,19 +33,19 @@ type pendingRequest struct {
 }
 
 // ticket lets its holder see how an enrolment stands, and nothing else.
-func (pg *Handlers) ticket(enrolment string) string {
-	return enrolment + "-" + hex.EncodeToString(pg.challengeMAC("waiting", []byte(enrolment))[:16])
+func (h *Handlers) ticket(enrolment string) string {
+	return enrolment + "-" + hex.EncodeToString(h.challengeMAC("waiting", []byte(enrolment))[:16])
 }
 
 // waitingPage is GET /console/enrol/waiting. It polls itself until the officers have decided.
-func (pg *Handlers) waitingPage(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) waitingPage(w http.ResponseWriter, r *kit.Request) error {
 	ticket := r.URL.Query().Get("ticket")
 	id, _, _ := strings.Cut(ticket, "-")
-	if !hmac.Equal([]byte(ticket), []byte(pg.ticket(id))) {
+	if !hmac.Equal([]byte(ticket), []byte(h.ticket(id))) {
 		return kit.ErrNotFound
 	}
 
-	all, err := pg.Enrolments.List(r.Context())
+	all, err := h.Enrolments.List(r.Context())
 	if err != nil {
 		return err
 	}
@@ -55,20 +55,20 @@ func (pg *Handlers) waitingPage(w http.ResponseWriter, r *kit.Request) error {
 		return kit.ErrNotFound
 	}
 
-	return pg.showWaiting(w, r, all[at])
+	return h.showWaiting(w, r, all[at])
 }
 
-func (pg *Handlers) showWaiting(w http.ResponseWriter, r *kit.Request, e admin.Enrolment) error {
-	h, err := pg.Approvals.UserLists(r.Context())
+func (h *Handlers) showWaiting(w http.ResponseWriter, r *kit.Request, e admin.Enrolment) error {
+	userLists, err := h.Approvals.UserLists(r.Context())
 	if err != nil {
 		return err
 	}
 
-	d := waitingData{Ticket: pg.ticket(e.ID), Approved: e.Used(h)}
+	d := waitingData{Ticket: h.ticket(e.ID), Approved: e.Used(userLists)}
 	if d.Approved && r.Partial {
 		return kit.RedirectPage(w, r, urls.SignIn.Waiting(d.Ticket))
 	}
-	if d.Request, err = pg.requestFor(r.Context(), r.Site.Shell, h.Current(), e); err != nil {
+	if d.Request, err = h.requestFor(r.Context(), r.Site.Shell, userLists.Current(), e); err != nil {
 		return err
 	}
 
@@ -81,8 +81,8 @@ func (pg *Handlers) showWaiting(w http.ResponseWriter, r *kit.Request, e admin.E
 }
 
 // requestFor finds the open request that would put an enrolment's passkeys on the user list, or returns nil.
-func (pg *Handlers) requestFor(ctx context.Context, shell kit.Shell, userList quorum.UserList, e admin.Enrolment) (*pendingRequest, error) {
-	pending, err := pg.Approvals.List(ctx, admin.Pending)
+func (h *Handlers) requestFor(ctx context.Context, shell kit.Shell, userList quorum.UserList, e admin.Enrolment) (*pendingRequest, error) {
+	pending, err := h.Approvals.List(ctx, admin.Pending)
 	if err != nil {
 		return nil, err
 	}
@@ -118,14 +118,14 @@ func (pg *Handlers) requestFor(ctx context.Context, shell kit.Shell, userList qu
 }
 
 // waitingEnrolment returns the ID of the enrolment whose passkey, which is not on the user list yet, signed an assertion; or "".
-func (pg *Handlers) waitingEnrolment(ctx context.Context, h admin.History, response string) (string, error) {
-	all, err := pg.Enrolments.List(ctx)
+func (h *Handlers) waitingEnrolment(ctx context.Context, userLists admin.History, response string) (string, error) {
+	all, err := h.Enrolments.List(ctx)
 	if err != nil {
 		return "", err
 	}
-	all = slices.DeleteFunc(slices.Clone(all), func(e admin.Enrolment) bool { return !officers.AwaitsUserList(e, h, pg.Now()) })
+	all = slices.DeleteFunc(slices.Clone(all), func(e admin.Enrolment) bool { return !officers.AwaitsUserList(e, userLists, h.Now()) })
 	var waiting quorum.UserList
-	if waiting.RPID, waiting.Origins, err = pg.Enrolments.RP(ctx); err != nil {
+	if waiting.RPID, waiting.Origins, err = h.Enrolments.RP(ctx); err != nil {
 		return "", err
 	}
 
@@ -133,7 +133,7 @@ func (pg *Handlers) waitingEnrolment(ctx context.Context, h admin.History, respo
 		waiting.Officers = append(waiting.Officers, quorum.Officer{Name: e.Name, Passkeys: e.Passkeys})
 	}
 
-	_, credential, err := pg.verifyAssertion(ctx, toSignIn, response, waiting)
+	_, credential, err := h.verifyAssertion(ctx, toSignIn, response, waiting)
 	if _, refused := errors.AsType[*refusedPasskey](err); refused {
 		return "", nil
 	}

@@ -36,18 +36,18 @@ func canSeeKey(v *kit.View, name string) bool {
 	return v.MayOn(rbac.ReadKeys, on) || v.MayOn(rbac.SignDocuments, on)
 }
 
-func (pg *Handlers) signingKeyRows(ctx context.Context, v *kit.View) (out []signingKeyRow, err error) {
-	all, err := pg.Signer.List(ctx)
+func (h *Handlers) signingKeyRows(ctx context.Context, v *kit.View) (out []signingKeyRow, err error) {
+	all, err := h.Signer.List(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	set, err := pg.Keys.Policies.InForce(ctx)
+	set, err := h.Keys.Policies.InForce(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	lives, err := pg.Keys.List(ctx)
+	lives, err := h.Keys.List(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -113,7 +113,7 @@ type signingData struct {
 }
 
 // list is GET /console/signing.
-func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 	ctx := r.Context()
 	v := r.View("signing", "signing.title", nil)
 	var d signingData
@@ -124,11 +124,11 @@ func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 		}
 	}
 
-	if d.Keys, err = pg.signingKeyRows(ctx, v); err != nil {
+	if d.Keys, err = h.signingKeyRows(ctx, v); err != nil {
 		return err
 	}
 
-	requests, err := pg.signingRequests(ctx, v)
+	requests, err := h.signingRequests(ctx, v)
 	if err != nil {
 		return err
 	}
@@ -136,24 +136,24 @@ func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 		d.Waiting = append(d.Waiting, approvals.NewRow(v, a))
 	}
 
-	made, next, err := pg.Signer.Newest(ctx, d.Before, kit.PerPage, func(key string) bool { return canSeeKey(v, key) })
+	made, next, err := h.Signer.Newest(ctx, d.Before, kit.PerPage, func(key string) bool { return canSeeKey(v, key) })
 	if err != nil {
 		return err
 	}
 	d.Next = next
 
-	names := pg.releasedNames(ctx, requests)
+	names := h.releasedNames(ctx, requests)
 	for _, m := range made {
 		row := signatureRow{Done: m.Done, Key: m.Key, Digest: hex.EncodeToString(m.Digest[:])}
 		row.Format = kit.Untrusted(v.Label("format.", m.Format))
 		row.File = names[row.Digest]
 		row.At = v.Timestamp(m.At)
-		if row.By, err = pg.requester(ctx, v, m.Done); err != nil {
+		if row.By, err = h.requester(ctx, v, m.Done); err != nil {
 			return err
 		}
 
 		if v.MayOn(rbac.ReadAuditLog, rbac.Resource{}) {
-			name, err := pg.FileName(ctx, m.Done)
+			name, err := h.FileName(ctx, m.Done)
 			if err != nil {
 				return err
 			}
@@ -169,8 +169,8 @@ func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // signingRequests lists signing requests, pending and closed: all for users who may read approvals, otherwise the user's own.
-func (pg *Handlers) signingRequests(ctx context.Context, v *kit.View) (out []*admin.Approval, err error) {
-	all, err := pg.Approvals.List(ctx, "")
+func (h *Handlers) signingRequests(ctx context.Context, v *kit.View) (out []*admin.Approval, err error) {
+	all, err := h.Approvals.List(ctx, "")
 	for _, a := range all {
 		signs := a.Asked.Action == admin.SignFile || a.Asked.Action == admin.SignRelease
 		visible := v.Session.Principal.MayReview(a) || a.Asked.Requester == v.Session.Principal.Requester()
@@ -183,7 +183,7 @@ func (pg *Handlers) signingRequests(ctx context.Context, v *kit.View) (out []*ad
 
 // releasedNames maps the SHA-256 of the files of approved releases, in hex, to their names. It reads only the newest requests, because
 // each release costs a query.
-func (pg *Handlers) releasedNames(ctx context.Context, requests []*admin.Approval) map[string]kit.Untrusted {
+func (h *Handlers) releasedNames(ctx context.Context, requests []*admin.Approval) map[string]kit.Untrusted {
 	const newest = 20
 	names := map[string]kit.Untrusted{}
 	for _, a := range requests[:min(len(requests), newest)] {
@@ -191,7 +191,7 @@ func (pg *Handlers) releasedNames(ctx context.Context, requests []*admin.Approva
 			continue
 		}
 
-		_, list, err := pg.Releases.Files(ctx, a)
+		_, list, err := h.Releases.Files(ctx, a)
 		if err != nil { // not a release, or its list is unavailable: the page shows the hash
 			continue
 		}
@@ -208,9 +208,9 @@ func signingKey(w http.ResponseWriter, r *kit.Request) error {
 }
 
 // requester returns who asked for the signature that an entry closes, if the user may read the audit log.
-func (pg *Handlers) requester(ctx context.Context, v *kit.View, done uint64) (kit.Untrusted, error) {
+func (h *Handlers) requester(ctx context.Context, v *kit.View, done uint64) (kit.Untrusted, error) {
 	if !v.MayOn(rbac.ReadAuditLog, rbac.Resource{}) {
 		return "", nil
 	}
-	return pg.Ledger.Requester(ctx, v, done)
+	return h.Ledger.Requester(ctx, v, done)
 }

@@ -41,15 +41,15 @@ type Handlers struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Handlers) Table() kit.Table {
+func (h *Handlers) Table() kit.Table {
 	return kit.Table{
 		Feature: feature.Signing,
 		Bundle:  bundle,
 		Routes: []kit.Route{
-			{Path: "/console/signing", Permission: kit.SignedIn, Get: pg.list},
+			{Path: "/console/signing", Permission: kit.SignedIn, Get: h.list},
 			{Path: "/console/signing/{name}", Permission: kit.SignedIn, Get: signingKey},
-			{Path: "/console/verify", Permission: kit.SignedIn, Get: pg.verifyPage, Post: pg.verify, Upload: true},
-			{Path: "/console/releases/{id}", Permission: rbac.ReviewApprovals, Get: pg.releasePage, Post: pg.checkRelease, Upload: true},
+			{Path: "/console/verify", Permission: kit.SignedIn, Get: h.verifyPage, Post: h.verify, Upload: true},
+			{Path: "/console/releases/{id}", Permission: rbac.ReviewApprovals, Get: h.releasePage, Post: h.checkRelease, Upload: true},
 		},
 		Menu: []kit.MenuItem{{
 			Page: "signing", Text: "nav.signing", Icon: "signing", Shortcut: "s",
@@ -58,7 +58,7 @@ func (pg *Handlers) Table() kit.Table {
 		Unlisted: []kit.MenuItem{
 			{Text: "verify.title", IsAction: true, To: urls.Signing.Verify()},
 		},
-		Subjects: map[string]kit.Subject{admin.SignRelease: pg.releaseSubject(releaseData{})},
+		Subjects: map[string]kit.Subject{admin.SignRelease: h.releaseSubject(releaseData{})},
 		Places: map[*healthcheck.Kind]kit.Place{
 			signing.KeyCertificate: urls.Keys.Show,
 			signing.NoApprovers:    urls.Keys.Show,

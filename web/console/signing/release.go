@@ -72,8 +72,8 @@ func checksText(v *kit.View, p admin.ReleaseParameters) string {
 }
 
 // findRelease reads the request in the path with its files, if the user may see it.
-func (pg *Handlers) findRelease(r *kit.Request) (*admin.Approval, *release.List, error) {
-	a, err := pg.Approvals.Show(r.Context(), r.PathValue("id"))
+func (h *Handlers) findRelease(r *kit.Request) (*admin.Approval, *release.List, error) {
+	a, err := h.Approvals.Show(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -81,34 +81,34 @@ func (pg *Handlers) findRelease(r *kit.Request) (*admin.Approval, *release.List,
 		return nil, nil, admin.ErrNoRequest
 	}
 
-	_, list, err := pg.Releases.Files(r.Context(), a)
+	_, list, err := h.Releases.Files(r.Context(), a)
 	return a, list, err
 }
 
 // releasePage is GET /console/releases/{id}, a second address of the request's page.
-func (pg *Handlers) releasePage(w http.ResponseWriter, r *kit.Request) error {
-	a, _, err := pg.findRelease(r)
+func (h *Handlers) releasePage(w http.ResponseWriter, r *kit.Request) error {
+	a, _, err := h.findRelease(r)
 	if err != nil {
 		return err
 	}
-	return pg.showRelease(w, r, a, releaseData{})
+	return h.showRelease(w, r, a, releaseData{})
 }
 
 // showRelease renders the page of the request. d has the result of a comparison, if there was one.
-func (pg *Handlers) showRelease(w http.ResponseWriter, r *kit.Request, a *admin.Approval, d releaseData) error {
+func (h *Handlers) showRelease(w http.ResponseWriter, r *kit.Request, a *admin.Approval, d releaseData) error {
 	status := http.StatusOK
 	if d.Problem != "" {
 		status = http.StatusUnprocessableEntity
 	}
 
-	requests := &approvals.Handlers{Core: pg.Core, Ledger: pg.Ledger}
-	return requests.ShowRequest(w, r, status, a, "", pg.releaseSubject(d))
+	requests := &approvals.Handlers{Core: h.Core, Ledger: h.Ledger}
+	return requests.ShowRequest(w, r, status, a, "", h.releaseSubject(d))
 }
 
 // releaseSubject renders where a release comes from, and its files.
-func (pg *Handlers) releaseSubject(d releaseData) kit.Subject {
+func (h *Handlers) releaseSubject(d releaseData) kit.Subject {
 	return func(ctx context.Context, v *kit.View, a *admin.Approval) (template.HTML, error) {
-		p, list, err := pg.Releases.Files(ctx, a)
+		p, list, err := h.Releases.Files(ctx, a)
 		if err != nil { // the list of an old request may have been erased, and officers must still be able to reject
 			v.Site.Log.Warn("a release is shown without its files", "request", a.ID, "err", err)
 			return bundle.Render("release", "noFiles", v)
@@ -118,10 +118,10 @@ func (pg *Handlers) releaseSubject(d releaseData) kit.Subject {
 		shown.ID = a.ID
 		shown.Checks = checksText(v, p)
 		shown.MayCheck = approvals.AwaitsVote(v.Session, a, v.Now) && v.Site.Serves(urls.Signing.Release(a.ID))
-		if shown.Source, err = pg.sourceFacts(ctx, v, p); err != nil {
+		if shown.Source, err = h.sourceFacts(ctx, v, p); err != nil {
 			return "", err
 		}
-		if err := pg.addFiles(ctx, v, a, p, list, &shown); err != nil {
+		if err := h.addFiles(ctx, v, a, p, list, &shown); err != nil {
 			return "", err
 		}
 		return bundle.Render("release", "release", v.With(shown))
@@ -129,8 +129,8 @@ func (pg *Handlers) releaseSubject(d releaseData) kit.Subject {
 }
 
 // sourceFacts says which job asked for a release, and who decides.
-func (pg *Handlers) sourceFacts(ctx context.Context, v *kit.View, p admin.ReleaseParameters) (facts []sourceFact, _ error) {
-	policies, err := pg.Policies.InForce(ctx)
+func (h *Handlers) sourceFacts(ctx context.Context, v *kit.View, p admin.ReleaseParameters) (facts []sourceFact, _ error) {
+	policies, err := h.Policies.InForce(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -163,15 +163,15 @@ func (pg *Handlers) sourceFacts(ctx context.Context, v *kit.View, p admin.Releas
 	return facts, nil
 }
 
-func (pg *Handlers) addFiles(
+func (h *Handlers) addFiles(
 	ctx context.Context, v *kit.View, a *admin.Approval, p admin.ReleaseParameters, list *release.List, d *releaseData,
 ) error {
-	reviewed, err := pg.Releases.Reviewed(ctx, list, v.Session.Officer.Name)
+	reviewed, err := h.Releases.Reviewed(ctx, list, v.Session.Officer.Name)
 	if err != nil {
 		return err
 	}
 
-	mismatches, err := pg.Releases.Mismatches(ctx, a)
+	mismatches, err := h.Releases.Mismatches(ctx, a)
 	if err != nil {
 		return err
 	}
@@ -228,8 +228,8 @@ func fileRow(v *kit.View, f release.File, state kit.Badge) releaseRow {
 }
 
 // checkRelease is POST /console/releases/{id}: the server derives the digests from the copies that the approver has chosen.
-func (pg *Handlers) checkRelease(w http.ResponseWriter, r *kit.Request) error {
-	a, list, err := pg.findRelease(r)
+func (h *Handlers) checkRelease(w http.ResponseWriter, r *kit.Request) error {
+	a, list, err := h.findRelease(r)
 	if err != nil {
 		return err
 	}
@@ -256,7 +256,7 @@ func (pg *Handlers) checkRelease(w http.ResponseWriter, r *kit.Request) error {
 			continue
 		}
 
-		err := pg.Releases.CompareUpload(comparison, signing.Upload{Body: file.Body, Size: -1, Name: file.Name})
+		err := h.Releases.CompareUpload(comparison, signing.Upload{Body: file.Body, Size: -1, Name: file.Name})
 		switch refused := refusal.As(err); {
 		case refused != nil:
 			d.Problem = cmp.Or(d.Problem, kit.Untrusted(r.Lang.Refusal(refused)))
@@ -265,7 +265,7 @@ func (pg *Handlers) checkRelease(w http.ResponseWriter, r *kit.Request) error {
 		}
 	}
 
-	if err := pg.Releases.RecordUploads(ctx, a, r.Session.Officer.Name, comparison.Result()); err != nil {
+	if err := h.Releases.RecordUploads(ctx, a, r.Session.Officer.Name, comparison.Result()); err != nil {
 		return err
 	}
 	for _, name := range comparison.Extra {
@@ -273,5 +273,5 @@ func (pg *Handlers) checkRelease(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	r.Request = r.WithContext(ctx)
-	return pg.showRelease(w, r, a, d)
+	return h.showRelease(w, r, a, d)
 }

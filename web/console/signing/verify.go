@@ -49,11 +49,11 @@ type verdictRow struct {
 }
 
 // verifyPage is GET /console/verify.
-func (pg *Handlers) verifyPage(w http.ResponseWriter, r *kit.Request) error {
-	return pg.showVerify(w, r, http.StatusOK, verifyData{})
+func (h *Handlers) verifyPage(w http.ResponseWriter, r *kit.Request) error {
+	return h.showVerify(w, r, http.StatusOK, verifyData{})
 }
 
-func (pg *Handlers) showVerify(w http.ResponseWriter, r *kit.Request, status int, d verifyData) error {
+func (h *Handlers) showVerify(w http.ResponseWriter, r *kit.Request, status int, d verifyData) error {
 	v := r.View("signing", "verify.title", nil)
 	if d.Report != nil {
 		for _, s := range d.Report.Signatures {
@@ -84,7 +84,7 @@ func (pg *Handlers) showVerify(w http.ResponseWriter, r *kit.Request, status int
 
 			if s.Ledger != nil {
 				row.Ours, row.Entry = true, s.Ledger.Index
-				if err := pg.addRecord(context.WithoutCancel(r.Context()), v, &row); err != nil {
+				if err := h.addRecord(context.WithoutCancel(r.Context()), v, &row); err != nil {
 					return err
 				}
 			}
@@ -110,13 +110,13 @@ func plainName(subject string) kit.Untrusted {
 }
 
 // addRecord adds what the audit log knows of a signature. Not every format has a time of its own.
-func (pg *Handlers) addRecord(ctx context.Context, v *kit.View, row *verdictRow) error {
-	at, err := pg.Ledger.Time(ctx, row.Entry)
+func (h *Handlers) addRecord(ctx context.Context, v *kit.View, row *verdictRow) error {
+	at, err := h.Ledger.Time(ctx, row.Entry)
 	if err != nil {
 		return err
 	}
 	row.Recorded = v.Timestamp(at)
-	row.By, err = pg.requester(ctx, v, row.Entry)
+	row.By, err = h.requester(ctx, v, row.Entry)
 	return err
 }
 
@@ -124,7 +124,7 @@ func (pg *Handlers) addRecord(ctx context.Context, v *kit.View, row *verdictRow)
 const maxDetached = 4 << 20
 
 // verify is POST /console/verify.
-func (pg *Handlers) verify(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) verify(w http.ResponseWriter, r *kit.Request) error {
 	form, err := kit.ReadUpload(w, r, maxDetached, "signature")
 	if err != nil {
 		return err
@@ -133,7 +133,7 @@ func (pg *Handlers) verify(w http.ResponseWriter, r *kit.Request) error {
 	file := signing.Upload{Body: form.File.Body, Size: -1, Name: form.File.Name}
 	detached := func() ([]byte, error) { return form.Optional("signature", maxDetached) }
 	if file.Name == "" {
-		return pg.showVerify(w, r, http.StatusUnprocessableEntity, verifyData{Problem: kit.Untrusted(r.Lang.Text("verify.none"))})
+		return h.showVerify(w, r, http.StatusUnprocessableEntity, verifyData{Problem: kit.Untrusted(r.Lang.Text("verify.none"))})
 	}
 	d := verifyData{File: kit.Untrusted(file.Name)}
 
@@ -141,7 +141,7 @@ func (pg *Handlers) verify(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), kit.UploadTime)
 	defer cancel()
 
-	d.Report, err = pg.Examine(ctx, r.Session.Principal.Requester(), file, detached)
+	d.Report, err = h.Examine(ctx, r.Session.Principal.Requester(), file, detached)
 	var denial *refusal.Error
 	switch {
 	case errors.As(err, &denial):
@@ -159,5 +159,5 @@ func (pg *Handlers) verify(w http.ResponseWriter, r *kit.Request) error {
 		status = http.StatusUnprocessableEntity
 	}
 
-	return pg.showVerify(w, r, status, d)
+	return h.showVerify(w, r, status, d)
 }

@@ -37,17 +37,17 @@ type revocation struct {
 }
 
 // load returns the certificate that the path names, if the user has a permission on it.
-func (pg *Handlers) load(ctx context.Context, r *kit.Request, needs rbac.Permission) (sshca.Certificate, error) {
+func (h *Handlers) load(ctx context.Context, r *kit.Request, needs rbac.Permission) (sshca.Certificate, error) {
 	serial, err := sshca.ParseSerial(r.PathValue("serial"))
 	if err != nil {
 		return sshca.Certificate{}, kit.ErrNotFound
 	}
-	return pg.SSH.Get(ctx, r.Session.Principal, needs, serial)
+	return h.SSH.Get(ctx, r.Session.Principal, needs, serial)
 }
 
 // certificate is GET /console/ssh/certificates/{serial}.
-func (pg *Handlers) certificate(w http.ResponseWriter, r *kit.Request) error {
-	c, err := pg.load(r.Context(), r, rbac.ReadCertificates)
+func (h *Handlers) certificate(w http.ResponseWriter, r *kit.Request) error {
+	c, err := h.load(r.Context(), r, rbac.ReadCertificates)
 	if err != nil {
 		return err
 	}
@@ -114,16 +114,16 @@ func isOfInvitedHost(c sshca.Certificate) bool {
 
 var reasonInputs = []kit.Input{{Name: "reason", Label: "revoke.reason", Required: true, MaxLength: 400}}
 
-func (pg *Handlers) revokeForm() kit.Form {
+func (h *Handlers) revokeForm() kit.Form {
 	return kit.Form{
 		Path: "/console/ssh/certificates/{serial}/revoke", Permission: rbac.RevokeCertificates, StepUp: true, EvenIfOff: true,
 		Page: "ssh", Title: "ssh.revoke", Explanation: "ssh.revoke.means", Danger: true,
-		Inputs: reasonInputs, Prepare: pg.prepareRevoke, Submit: pg.revoking(pg.revokeSerial),
+		Inputs: reasonInputs, Prepare: h.prepareRevoke, Submit: h.revoking(h.revokeSerial),
 	}
 }
 
-func (pg *Handlers) prepareRevoke(r *kit.Request, v *kit.View, page *kit.FormPage) error {
-	c, err := pg.load(r.Context(), r, rbac.RevokeCertificates)
+func (h *Handlers) prepareRevoke(r *kit.Request, v *kit.View, page *kit.FormPage) error {
+	c, err := h.load(r.Context(), r, rbac.RevokeCertificates)
 	if err != nil {
 		return err
 	}
@@ -140,17 +140,17 @@ func (pg *Handlers) prepareRevoke(r *kit.Request, v *kit.View, page *kit.FormPag
 	return nil
 }
 
-func (pg *Handlers) revokeKeyForm() kit.Form {
+func (h *Handlers) revokeKeyForm() kit.Form {
 	return kit.Form{
 		Path: "/console/ssh/certificates/{serial}/revoke-key", Permission: rbac.RevokeCertificates, Unscoped: true,
 		StepUp: true, EvenIfOff: true,
 		Page: "ssh", Title: "ssh.revokeKey", Explanation: "ssh.revokeKey.means", Danger: true,
-		Inputs: reasonInputs, Prepare: pg.prepareRevokeKey, Submit: pg.revoking(pg.revokeKey),
+		Inputs: reasonInputs, Prepare: h.prepareRevokeKey, Submit: h.revoking(h.revokeKey),
 	}
 }
 
-func (pg *Handlers) prepareRevokeKey(r *kit.Request, v *kit.View, page *kit.FormPage) error {
-	c, err := pg.load(r.Context(), r, rbac.RevokeCertificates)
+func (h *Handlers) prepareRevokeKey(r *kit.Request, v *kit.View, page *kit.FormPage) error {
+	c, err := h.load(r.Context(), r, rbac.RevokeCertificates)
 	if err != nil {
 		return err
 	}
@@ -178,7 +178,7 @@ func identify(page *kit.FormPage, c sshca.Certificate) {
 }
 
 // revoking answers the POST of either page.
-func (pg *Handlers) revoking(revoke func(context.Context, admin.Principal, sshca.Certificate, string) error) kit.Handler {
+func (h *Handlers) revoking(revoke func(context.Context, admin.Principal, sshca.Certificate, string) error) kit.Handler {
 	return func(w http.ResponseWriter, r *kit.Request) error {
 		reason := strings.TrimSpace(r.Fields.Get("reason"))
 		if reason == "" {
@@ -188,7 +188,7 @@ func (pg *Handlers) revoking(revoke func(context.Context, admin.Principal, sshca
 		ctx, cancel := r.Detach()
 		defer cancel()
 
-		c, err := pg.load(ctx, r, rbac.RevokeCertificates)
+		c, err := h.load(ctx, r, rbac.RevokeCertificates)
 		if err != nil {
 			return err
 		}
@@ -200,12 +200,12 @@ func (pg *Handlers) revoking(revoke func(context.Context, admin.Principal, sshca
 	}
 }
 
-func (pg *Handlers) revokeSerial(ctx context.Context, by admin.Principal, c sshca.Certificate, reason string) error {
-	_, err := pg.SSH.RevokeSerial(ctx, by, sshca.Serial(c.Serial), reason)
+func (h *Handlers) revokeSerial(ctx context.Context, by admin.Principal, c sshca.Certificate, reason string) error {
+	_, err := h.SSH.RevokeSerial(ctx, by, sshca.Serial(c.Serial), reason)
 	return err
 }
 
-func (pg *Handlers) revokeKey(ctx context.Context, by admin.Principal, c sshca.Certificate, reason string) error {
-	_, err := pg.SSH.RevokeKey(ctx, by, ssh.FingerprintSHA256(c.Key), reason)
+func (h *Handlers) revokeKey(ctx context.Context, by admin.Principal, c sshca.Certificate, reason string) error {
+	_, err := h.SSH.RevokeKey(ctx, by, ssh.FingerprintSHA256(c.Key), reason)
 	return err
 }

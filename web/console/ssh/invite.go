@@ -38,7 +38,7 @@ func hostRoles(v *kit.View, all []*sshca.CA) (choices []kit.Choice) {
 	return choices
 }
 
-func (pg *Handlers) inviteForm() kit.Form {
+func (h *Handlers) inviteForm() kit.Form {
 	return kit.Form{
 		Path: "/console/ssh/invite", Permission: rbac.IssueCertificates, StepUp: true, Page: "ssh", Parent: urls.SSH.List(),
 		Title: "ssh.invite", Lead: "ssh.invite.lead", Button: "devices.invite.do", ButtonID: "invite", WholePage: true,
@@ -47,12 +47,12 @@ func (pg *Handlers) inviteForm() kit.Form {
 			{Name: "role", Label: "ssh.invite.role", Type: kit.Selection, Value: sshca.DefaultName + "/" + sshca.DefaultName},
 			{Name: "days", Label: "devices.invite.days", Type: kit.Number, Value: "1", Required: true, MaxLength: 2},
 		},
-		Prepare: pg.prepareInvite, Submit: pg.invite,
+		Prepare: h.prepareInvite, Submit: h.invite,
 	}
 }
 
-func (pg *Handlers) prepareInvite(r *kit.Request, v *kit.View, page *kit.FormPage) error {
-	all, err := pg.SSH.CAs(r.Context())
+func (h *Handlers) prepareInvite(r *kit.Request, v *kit.View, page *kit.FormPage) error {
+	all, err := h.SSH.CAs(r.Context())
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ type invitedData struct {
 }
 
 // invite is POST /console/ssh/invite. Only its response has the password.
-func (pg *Handlers) invite(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) invite(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("ssh", "ssh.invite", nil)
 	days, err := strconv.Atoi(strings.TrimSpace(v.Sent("days")))
 	if err != nil || days < 1 || days > maxDays {
@@ -84,7 +84,7 @@ func (pg *Handlers) invite(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.Detach()
 	defer cancel()
 
-	i, err := pg.createInvitation(ctx, r, time.Duration(days)*day)
+	i, err := h.createInvitation(ctx, r, time.Duration(days)*day)
 	if refused := refusal.As(err); refused != nil {
 		field := "role"
 		if refused.Field == "principals" {
@@ -103,12 +103,12 @@ func (pg *Handlers) invite(w http.ResponseWriter, r *kit.Request) error {
 	return bundle.Show(w, http.StatusOK, "invitedhost", v.With(d))
 }
 
-func (pg *Handlers) createInvitation(ctx context.Context, r *kit.Request, lifetime time.Duration) (devices.Invited, error) {
+func (h *Handlers) createInvitation(ctx context.Context, r *kit.Request, lifetime time.Duration) (devices.Invited, error) {
 	ca, role, _ := strings.Cut(r.Fields.Get("role"), "/")
-	signer, err := pg.SSH.Signer(ctx, ca, sshca.Host)
+	signer, err := h.SSH.Signer(ctx, ca, sshca.Host)
 	if err != nil {
 		return devices.Invited{}, err
 	}
 	names := strings.FieldsFunc(r.Fields.Get("names"), func(c rune) bool { return c == ',' || unicode.IsSpace(c) })
-	return pg.SSH.Invite(ctx, r.Session.Principal, signer, role, names, lifetime)
+	return h.SSH.Invite(ctx, r.Session.Principal, signer, role, names, lifetime)
 }

@@ -105,7 +105,7 @@ func chips(v *kit.View, f urls.SSHFilter) (out []kit.Tab) {
 }
 
 // list is GET /console/ssh.
-func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 	f, err := readFilter(r.URL.Query())
 	if err != nil {
 		return err
@@ -116,13 +116,13 @@ func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 		return err
 	}
 
-	cas, err := pg.SSH.CAs(r.Context())
+	cas, err := h.SSH.CAs(r.Context())
 	if err != nil {
 		return err
 	}
 
 	v := r.View("ssh", "nav.ssh", nil)
-	found, next, err := pg.SSH.List(r.Context(), r.Session.Principal, queryOf(f, before, v.Now))
+	found, next, err := h.SSH.List(r.Context(), r.Session.Principal, queryOf(f, before, v.Now))
 	if err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ func (pg *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	setEquivalent(v, f)
-	return pg.show(w, r, v, "ssh", d)
+	return h.show(w, r, v, "ssh", d)
 }
 
 func setEquivalent(v *kit.View, f urls.SSHFilter) {
@@ -162,12 +162,12 @@ func setEquivalent(v *kit.View, f urls.SSHFilter) {
 }
 
 // find answers Ctrl-K. It reads a whole page, as the service then drops what the user's roles do not cover.
-func (pg *Handlers) find(ctx context.Context, v *kit.View, q string) (out []kit.Hit, _ error) {
+func (h *Handlers) find(ctx context.Context, v *kit.View, q string) (out []kit.Hit, _ error) {
 	if !v.Session.Principal.MaySome(rbac.ReadCertificates) {
 		return nil, nil
 	}
 
-	found, _, err := pg.SSH.List(ctx, v.Session.Principal, sshca.Query{Text: q, Limit: kit.PerPage})
+	found, _, err := h.SSH.List(ctx, v.Session.Principal, sshca.Query{Text: q, Limit: kit.PerPage})
 	if err != nil {
 		return nil, err
 	}

@@ -49,25 +49,25 @@ type Handlers struct {
 }
 
 // Table returns what these handlers add to the console.
-func (pg *Handlers) Table() kit.Table {
-	invitations := pg.invitations()
+func (h *Handlers) Table() kit.Table {
+	invitations := h.invitations()
 	return kit.Table{
 		Feature: feature.SSH,
 		Bundle:  bundle,
 		Routes: []kit.Route{
-			{Path: "/console/ssh", Permission: rbac.ReadCertificates, Get: pg.list, EvenIfOff: true},
-			{Path: "/console/ssh/invitations", Permission: rbac.ReadCertificates, Get: pg.invitationsTab, EvenIfOff: true},
+			{Path: "/console/ssh", Permission: rbac.ReadCertificates, Get: h.list, EvenIfOff: true},
+			{Path: "/console/ssh/invitations", Permission: rbac.ReadCertificates, Get: h.invitationsTab, EvenIfOff: true},
 			invitations.RevokeForm("/console/ssh/invitations/{id}/revoke").Route(),
-			{Path: "/console/ssh/refusals", Permission: rbac.ReadCertificates, Unscoped: true, Get: pg.refusals, EvenIfOff: true},
-			{Path: "/console/ssh/cas", Permission: rbac.ReadCertificates, Get: pg.cas, EvenIfOff: true},
+			{Path: "/console/ssh/refusals", Permission: rbac.ReadCertificates, Unscoped: true, Get: h.refusals, EvenIfOff: true},
+			{Path: "/console/ssh/cas", Permission: rbac.ReadCertificates, Get: h.cas, EvenIfOff: true},
 			{
 				Path: "/console/ssh/setup", Permission: rbac.Propose,
-				Get: setupPage, Post: pg.setup, Fields: setupFields, Lists: []string{pickedUsers},
+				Get: setupPage, Post: h.setup, Fields: setupFields, Lists: []string{pickedUsers},
 			},
-			pg.inviteForm().Route(),
-			{Path: "/console/ssh/certificates/{serial}", Permission: rbac.ReadCertificates, Get: pg.certificate, EvenIfOff: true},
-			pg.revokeForm().Route(),
-			pg.revokeKeyForm().Route(),
+			h.inviteForm().Route(),
+			{Path: "/console/ssh/certificates/{serial}", Permission: rbac.ReadCertificates, Get: h.certificate, EvenIfOff: true},
+			h.revokeForm().Route(),
+			h.revokeKeyForm().Route(),
 		},
 		Menu: []kit.MenuItem{{
 			Page: "ssh", Text: "nav.ssh", Icon: "terminal", Shortcut: "x",
@@ -77,7 +77,7 @@ func (pg *Handlers) Table() kit.Table {
 			{Text: "ssh.setup", IsAction: true, AnyOf: []rbac.Permission{rbac.Propose}, To: urls.SSH.Setup()},
 			{Text: "ssh.invite", IsAction: true, AnyOf: []rbac.Permission{rbac.IssueCertificates}, To: urls.SSH.Invite()},
 		},
-		FindByName: pg.find,
+		FindByName: h.find,
 		Setups:     map[connect.Use]kit.Setup{sshca.Use: {Form: urls.SSH.Setup(), Report: reportSetup}},
 		PolicyHomes: map[string]kit.PolicyHome{
 			sshca.PolicyKind: {Page: "ssh", Text: "nav.ssh", Permission: rbac.ReadCertificates, To: urls.SSH.CAs()},

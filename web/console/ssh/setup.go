@@ -55,7 +55,7 @@ func showSetup(w http.ResponseWriter, r *kit.Request, status int, v *kit.View) e
 }
 
 // setup is POST of the same path: it drafts the one request for a CA and its keys.
-func (pg *Handlers) setup(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) setup(w http.ResponseWriter, r *kit.Request) error {
 	field := func(name string) string { return strings.TrimSpace(r.Fields.Get(name)) }
 	reject := func(field, message string) error {
 		v := r.View("ssh", "ssh.setup", nil)
@@ -74,7 +74,7 @@ func (pg *Handlers) setup(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	options := connect.Options{Name: field("name"), Use: sshca.Use, Provisioner: document, Algorithm: field("algorithm")}
-	p, err := pg.Connections.Plan(r.Context(), r.Session.Principal.Requester(), options)
+	p, err := h.Connections.Plan(r.Context(), r.Session.Principal.Requester(), options)
 	if refused := refusal.As(err); refused != nil {
 		return reject(setupFieldOf(refused), r.Lang.Refusal(refused))
 	}
@@ -85,7 +85,7 @@ func (pg *Handlers) setup(w http.ResponseWriter, r *kit.Request) error {
 		return reject("name", r.Lang.Text("ssh.setup.fulfilled"))
 	}
 
-	return pg.Drafts.Show(w, r, "ssh", admin.ConnectProgram, p)
+	return h.Drafts.Show(w, r, "ssh", admin.ConnectProgram, p)
 }
 
 // setupFieldOf returns where a refusal is shown. A refusal of the CA as a whole is above the form.

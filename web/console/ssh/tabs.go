@@ -23,8 +23,8 @@ type frame struct {
 }
 
 // show renders the template of a tab, which has the tab's name, inside the frame.
-func (pg *Handlers) show(w http.ResponseWriter, r *kit.Request, v *kit.View, tab string, content any) error {
-	cas, err := pg.SSH.CAs(r.Context())
+func (h *Handlers) show(w http.ResponseWriter, r *kit.Request, v *kit.View, tab string, content any) error {
+	cas, err := h.SSH.CAs(r.Context())
 	if err != nil {
 		return err
 	}
@@ -48,23 +48,23 @@ func (pg *Handlers) show(w http.ResponseWriter, r *kit.Request, v *kit.View, tab
 	return bundle.Show(w, http.StatusOK, tab, v.With(d))
 }
 
-func (pg *Handlers) invitations() devicespages.Invitations {
-	return devicespages.Invitations{Book: pg.Invitations, ForSSH: true, Page: "ssh", URLs: urls.SSH}
+func (h *Handlers) invitations() devicespages.Invitations {
+	return devicespages.Invitations{Book: h.Invitations, ForSSH: true, Page: "ssh", URLs: urls.SSH}
 }
 
 // invitationsTab is GET /console/ssh/invitations.
-func (pg *Handlers) invitationsTab(w http.ResponseWriter, r *kit.Request) error {
+func (h *Handlers) invitationsTab(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("ssh", "nav.ssh", nil)
-	list, err := pg.invitations().List(r, v)
+	list, err := h.invitations().List(r, v)
 	if err != nil {
 		return err
 	}
-	return pg.show(w, r, v, "invitations", list)
+	return h.show(w, r, v, "invitations", list)
 }
 
 // refusals is GET /console/ssh/refusals.
-func (pg *Handlers) refusals(w http.ResponseWriter, r *kit.Request) error {
-	all, err := pg.Refusals(r.Context())
+func (h *Handlers) refusals(w http.ResponseWriter, r *kit.Request) error {
+	all, err := h.Refusals(r.Context())
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (pg *Handlers) refusals(w http.ResponseWriter, r *kit.Request) error {
 
 	v := r.View("ssh", "nav.ssh", nil)
 	v.SetEquivalent("enrol refusals", adminapi.ListDeviceRefusals.Path)
-	return pg.show(w, r, v, "refusals", refusals.Search(r, v, urls.SSH.Refusals(), ofSSH))
+	return h.show(w, r, v, "refusals", refusals.Search(r, v, urls.SSH.Refusals(), ofSSH))
 }
 
 // caCard says who gets what from one CA.
@@ -93,8 +93,8 @@ type roleRow struct {
 }
 
 // cas is GET /console/ssh/cas.
-func (pg *Handlers) cas(w http.ResponseWriter, r *kit.Request) error {
-	all, err := pg.SSH.CAs(r.Context())
+func (h *Handlers) cas(w http.ResponseWriter, r *kit.Request) error {
+	all, err := h.SSH.CAs(r.Context())
 	if err != nil {
 		return err
 	}
@@ -106,7 +106,7 @@ func (pg *Handlers) cas(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	v.SetEquivalent("ssh roles", "")
-	return pg.show(w, r, v, "cas", cards)
+	return h.show(w, r, v, "cas", cards)
 }
 
 func newCACard(v *kit.View, c *sshca.CA) caCard {

@@ -25,7 +25,7 @@ import (
 	"chancery/web/console/serviceaccounts"
 	"chancery/web/console/services"
 	"chancery/web/console/settings"
-	"chancery/web/console/use"
+	"chancery/web/console/signencrypt"
 )
 
 // Services is everything that the parts need.
@@ -33,8 +33,8 @@ type Services struct {
 	*services.Core
 
 	// The types of these services belong to features, so they cannot be in Core.
-	Signer     use.Signer
-	Cipher     use.Cipher
+	Signer     signencrypt.Signer
+	Cipher     signencrypt.Cipher
 	Encryption keys.Encryption
 }
 
@@ -71,7 +71,7 @@ func (s *Services) Parts() []console.Handlers {
 		&officers.Handlers{Core: s.Core, Ledger: reader, Drafts: drafts},
 		&serviceaccounts.Handlers{Core: s.Core, Drafts: drafts},
 		&connect.Handlers{Core: s.Core, Drafts: drafts},
-		&use.Handlers{Core: s.Core, Signer: s.Signer, Cipher: s.Cipher},
+		&signencrypt.Handlers{Core: s.Core, Signer: s.Signer, Cipher: s.Cipher},
 		&settings.Handlers{Core: s.Core},
 		&downloads.Handlers{},
 		&logins.Handlers{Core: s.Core},

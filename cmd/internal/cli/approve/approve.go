@@ -23,9 +23,9 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/adminapi"
+	"chancery/admin/approvalterms"
 	"chancery/admin/quorum"
 	"chancery/admin/requesters"
-	"chancery/admin/terms"
 	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/cmd/features"
@@ -416,7 +416,7 @@ func (a *Proposal) check(id string) (quorum.Proposal, error) {
 // own returns the canonical parameters of a checked proposal without their terms.
 func (a *Proposal) own() []byte {
 	parameters, _ := quorum.CanonicalParameters(a.Parameters) // check has read them
-	return terms.Without(parameters)
+	return approvalterms.Without(parameters)
 }
 
 // print shows a checked proposal to a person.

@@ -16,8 +16,8 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/approvalterms"
 	"chancery/admin/quorum"
-	"chancery/admin/terms"
 	"chancery/api"
 	"chancery/audit"
 	"chancery/cmd/internal/cli/client"
@@ -70,7 +70,7 @@ func (a *Proposal) checkReleaseTerms(key string, list *release.List) error {
 	if err != nil {
 		return err
 	}
-	t, err := terms.Of(a.Action, canonical)
+	t, err := approvalterms.Of(a.Action, canonical)
 	if err != nil {
 		return err
 	}

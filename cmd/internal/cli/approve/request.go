@@ -14,8 +14,8 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/adminapi"
+	"chancery/admin/approvalterms"
 	"chancery/admin/quorum"
-	"chancery/admin/terms"
 	"chancery/audit"
 	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/client"
@@ -205,11 +205,11 @@ func (g *Request) withTerms(ctx context.Context, action string, canonical []byte
 		return nil, err
 	}
 
-	t, err := terms.Of(action, draft.Parameters)
+	t, err := approvalterms.Of(action, draft.Parameters)
 	if err != nil {
 		return nil, exit.With(exit.Verify, err)
 	}
-	return terms.With(canonical, t)
+	return approvalterms.With(canonical, t)
 }
 
 // open reports whether a proposal still waits for votes or for its run.

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/approvalterms"
 	"chancery/admin/quorum"
-	"chancery/admin/terms"
 	"chancery/feature/request"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
@@ -28,7 +28,7 @@ func (a *Proposal) printContent(b *bytes.Buffer) error {
 	if err != nil {
 		return exit.With(exit.Verify, err)
 	}
-	t, err := terms.Of(a.Action, canonical)
+	t, err := approvalterms.Of(a.Action, canonical)
 	if err != nil {
 		return exit.With(exit.Verify, err)
 	}

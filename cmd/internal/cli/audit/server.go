@@ -12,10 +12,10 @@ import (
 
 	"chancery/api"
 	"chancery/api/whyapi"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
+	"chancery/cmd/internal/cli/auditwhy"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
-	"chancery/cmd/internal/cli/explain"
 	"chancery/cmd/internal/export/folder"
 	"chancery/internal/plaintext"
 	"chancery/ops/audittask"
@@ -36,31 +36,31 @@ func (l serverLog) Events(ctx context.Context, q whyapi.EventQuery) (whyapi.Even
 	return l.server.Post(ctx, whyapi.ListEvents, q)
 }
 
-func (l serverLog) Explain(ctx context.Context, subject explain.Subject) (explain.Result, error) {
-	return explain.Explain(ctx, l, subject), nil
+func (l serverLog) Explain(ctx context.Context, subject auditwhy.Subject) (auditwhy.Result, error) {
+	return auditwhy.Explain(ctx, l, subject), nil
 }
 
-// Find implements [explain.Source].
+// Find implements [auditwhy.Source].
 func (l serverLog) Find(ctx context.Context, q whyapi.Question) (whyapi.Answer, error) {
 	return l.server.Post(ctx, whyapi.FindRecords, q)
 }
 
-// Keys implements [explain.Source].
+// Keys implements [auditwhy.Source].
 func (l serverLog) Keys(ctx context.Context) (whyapi.KeyList, error) {
 	return l.server.Get(ctx, whyapi.ListKeys)
 }
 
-func (l serverLog) Verify(ctx context.Context) (verify.NodeReport, error) {
+func (l serverLog) Verify(ctx context.Context) (integrity.NodeReport, error) {
 	p := command.ProgressOf(l.c)
 	result, err := runTask(ctx, l.server, api.AuditOrder{Kind: api.AuditVerify}, nil, ShowSteps(p))
 	p.End()
 	if err != nil {
-		return verify.NodeReport{}, err
+		return integrity.NodeReport{}, err
 	}
 
-	var rep verify.NodeReport
+	var rep integrity.NodeReport
 	if err := json.Unmarshal(result.Verification, &rep); err != nil {
-		return verify.NodeReport{}, fmt.Errorf("the server's report: %w", err)
+		return integrity.NodeReport{}, fmt.Errorf("the server's report: %w", err)
 	}
 
 	plaintext.Printf(l.c.ErrOrStderr(), "note: the server has verified itself; chancery-verify checks evidence or an export "+

@@ -11,10 +11,10 @@ import (
 
 	"chancery/api"
 	"chancery/api/whyapi"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
+	"chancery/cmd/internal/cli/auditwhy"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
-	"chancery/cmd/internal/cli/explain"
 	"chancery/cmd/internal/connection"
 	"chancery/internal/exit"
 	"chancery/ops/audittask"
@@ -28,8 +28,8 @@ const sourceHelp = "With --dir or --config, or if the server's configuration fil
 // Log is an audit log as the commands read it: through the API of a running server, or in the database.
 type Log interface {
 	Events(context.Context, whyapi.EventQuery) (whyapi.EventPage, error)
-	Explain(context.Context, explain.Subject) (explain.Result, error)
-	Verify(context.Context) (verify.NodeReport, error)
+	Explain(context.Context, auditwhy.Subject) (auditwhy.Result, error)
+	Verify(context.Context) (integrity.NodeReport, error)
 
 	// Write writes the one file of an order: evidence, or lines.
 	Write(ctx context.Context, order api.AuditOrder, w io.Writer, show audittask.Progress) (api.AuditResult, error)

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/api/rbac"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/cmd/internal/cli/ceremony"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/exit"
@@ -76,7 +76,7 @@ func verifyCommand(local Local) *cobra.Command {
 	return command.Needs(c, rbac.ReadAuditLog)
 }
 
-func showVerified(w io.Writer, rep verify.NodeReport) {
+func showVerified(w io.Writer, rep integrity.NodeReport) {
 	plaintext.Printf(w, `ledger       %s
 id           %s
 entries      %d, root %s

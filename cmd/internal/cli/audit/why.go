@@ -11,9 +11,9 @@ import (
 
 	"chancery/api/rbac"
 	"chancery/api/whyapi"
+	"chancery/cmd/internal/cli/auditwhy"
 	"chancery/cmd/internal/cli/cert"
 	"chancery/cmd/internal/cli/command"
-	"chancery/cmd/internal/cli/explain"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
 	"chancery/internal/plaintext"
@@ -52,7 +52,7 @@ func (w *whyFlags) run(c *cobra.Command, args []string) error {
 	ctx := c.Context()
 
 	// Hashing a large file takes a while, and cannot be told to stop.
-	subject, err := interrupt.Call(ctx, func() (explain.Subject, error) { return explain.Read(args[0], w.signature) })
+	subject, err := interrupt.Call(ctx, func() (auditwhy.Subject, error) { return auditwhy.Read(args[0], w.signature) })
 	isName := errors.Is(err, fs.ErrNotExist) && w.signature == "" && cert.IsName(args[0])
 	if err != nil && !isName {
 		return err
@@ -76,7 +76,7 @@ func (w *whyFlags) run(c *cobra.Command, args []string) error {
 }
 
 // newestWithName returns the newest certificate that has exactly a name.
-func newestWithName(c *cobra.Command, log Log, name string) (explain.Subject, error) {
+func newestWithName(c *cobra.Command, log Log, name string) (auditwhy.Subject, error) {
 	hasName := func(one string) bool {
 		_, value, _ := strings.Cut(one, ":")
 		return strings.EqualFold(one, name) || strings.EqualFold(value, name)
@@ -86,29 +86,29 @@ func newestWithName(c *cobra.Command, log Log, name string) (explain.Subject, er
 	for more := true; more; {
 		page, err := log.Events(c.Context(), q)
 		if err != nil {
-			return explain.Subject{}, err
+			return auditwhy.Subject{}, err
 		}
 		for _, e := range page.Events {
 			if e.Names.Serial != "" && slices.ContainsFunc(e.Names.Certificate, hasName) {
 				plaintext.Printf(c.ErrOrStderr(), "The newest certificate for %s is %s.\n", name, e.Names.Serial)
-				return explain.OfSerial("0x" + e.Names.Serial), nil
+				return auditwhy.OfSerial("0x" + e.Names.Serial), nil
 			}
 		}
 		more = page.More
 		q.Before = page.Before
 	}
 
-	return explain.Subject{}, fmt.Errorf("there is no file %s, and no certificate with that name", plaintext.Visible(name))
+	return auditwhy.Subject{}, fmt.Errorf("there is no file %s, and no certificate with that name", plaintext.Visible(name))
 }
 
-func (w *whyFlags) print(c *cobra.Command, argument string, result explain.Result) error {
+func (w *whyFlags) print(c *cobra.Command, argument string, result auditwhy.Result) error {
 	if w.asJSON {
 		for _, report := range result.Reports {
 			if err := plaintext.NewJSONEncoder(c.OutOrStdout()).Encode(report); err != nil {
 				return err
 			}
 		}
-	} else if err := explain.Print(c.OutOrStdout(), result.Reports); err != nil {
+	} else if err := auditwhy.Print(c.OutOrStdout(), result.Reports); err != nil {
 		return err
 	}
 

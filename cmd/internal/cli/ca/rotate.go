@@ -16,7 +16,7 @@ import (
 	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/ca"
-	"chancery/ca/drill"
+	"chancery/ca/firedrill"
 	"chancery/ca/renewal"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/ceremony"
@@ -227,11 +227,11 @@ func caDrillCommand() *cobra.Command {
 				}
 			}
 
-			report, err := client.Decode[drill.Report](body)
+			report, err := client.Decode[firedrill.Report](body)
 			if err != nil {
 				return err
 			}
-			return v.Print(c, report, func(w io.Writer, d drill.Report) { printDrill(w, &d, made.Entry) })
+			return v.Print(c, report, func(w io.Writer, d firedrill.Report) { printDrill(w, &d, made.Entry) })
 		}),
 	}
 
@@ -241,7 +241,7 @@ func caDrillCommand() *cobra.Command {
 	return command.Needs(c, rbac.RevokeCertificates, rbac.ReadCertificates)
 }
 
-func printDrill(w io.Writer, d *drill.Report, entry uint64) {
+func printDrill(w io.Writer, d *firedrill.Report, entry uint64) {
 	t := d.Toll
 	plaintext.Printf(w, "issuer\t%s, to be replaced by %s\n", d.Issuer, d.Successor)
 	plaintext.Printf(w, "certificates in use\t%d\n", t.Certificates)

@@ -19,7 +19,7 @@ import (
 	"chancery/internal/interrupt"
 	"chancery/kms/blob"
 	"chancery/kms/envelope"
-	"chancery/kms/foreign"
+	"chancery/kms/externalkms"
 	"chancery/kms/kmsapi"
 )
 
@@ -33,7 +33,7 @@ const (
 type resealer struct {
 	server           client.Remote
 	fromName, toName string
-	from, to         foreign.Service
+	from, to         externalkms.Service
 	context          map[string]string // of ciphertexts that come without one
 	out              string
 	dry              bool
@@ -109,13 +109,13 @@ func (m *resealer) connect() (err error) {
 	return err
 }
 
-func (m *resealer) service(name string) (foreign.Service, error) {
-	open, variable := foreign.AWS, foreign.AWSAddress
+func (m *resealer) service(name string) (externalkms.Service, error) {
+	open, variable := externalkms.AWS, externalkms.AWSAddress
 	switch {
 	case !isForeign(name):
 		return ownKey{&m.server, name}, nil
 	case strings.HasPrefix(name, atVault):
-		open, variable = foreign.Vault, foreign.VaultAddress
+		open, variable = externalkms.Vault, externalkms.VaultAddress
 	}
 
 	if sameHost(os.Getenv(variable), m.server.Server) { // the shell is still set up for programs that use this server

@@ -10,15 +10,15 @@ import (
 
 	"chancery/api"
 	"chancery/api/whyapi"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/audit/witness"
 	"chancery/cmd/internal/cli/audit"
-	"chancery/cmd/internal/cli/explain"
+	"chancery/cmd/internal/cli/auditwhy"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/database"
 	"chancery/cmd/internal/export"
+	"chancery/cmd/internal/provenance"
 	"chancery/cmd/internal/selfcheck"
-	"chancery/cmd/internal/why"
 	"chancery/dbstore/tables"
 	"chancery/internal/exit"
 	"chancery/ops/audittask"
@@ -53,22 +53,22 @@ func (d *auditDatabase) Events(ctx context.Context, q whyapi.EventQuery) (whyapi
 	}
 	defer db.Close()
 
-	return why.In(db).Events(ctx, q)
+	return provenance.In(db).Events(ctx, q)
 }
 
-func (d *auditDatabase) Explain(ctx context.Context, subject explain.Subject) (explain.Result, error) {
+func (d *auditDatabase) Explain(ctx context.Context, subject auditwhy.Subject) (auditwhy.Result, error) {
 	db, err := database.OpenSnapshot(ctx, d.cfg)
 	if err != nil {
-		return explain.Result{}, err
+		return auditwhy.Result{}, err
 	}
 	defer db.Close()
 
-	return explain.Explain(ctx, why.In(db), subject), nil
+	return auditwhy.Explain(ctx, provenance.In(db), subject), nil
 }
 
-func (d *auditDatabase) Verify(ctx context.Context) (verify.NodeReport, error) {
+func (d *auditDatabase) Verify(ctx context.Context) (integrity.NodeReport, error) {
 	if err := d.cfg.BecomeServiceUser(); err != nil {
-		return verify.NodeReport{}, err
+		return integrity.NodeReport{}, err
 	}
 
 	node := nodeOf(d.cfg, d.at.name(d.c))

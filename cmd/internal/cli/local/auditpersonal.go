@@ -10,8 +10,8 @@ import (
 	"chancery/audit"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/database"
-	"chancery/cmd/internal/why"
-	"chancery/cmd/internal/why/record"
+	"chancery/cmd/internal/provenance"
+	"chancery/cmd/internal/provenance/record"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 )
@@ -50,7 +50,7 @@ func auditOpenCommand() *cobra.Command {
 				return fmt.Errorf("the audit log has %d entries, the last is %d", head.Size, head.Size-1)
 			}
 
-			records := why.In(st)
+			records := provenance.In(st)
 			_, l, err := records.Entry(c.Context(), entry)
 			if err != nil {
 				return err

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/audit"
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/database"
@@ -101,7 +101,7 @@ func verifyServable(ctx context.Context, cfg *config.Config) error {
 
 	command.Stderr.Show("verifying the database")
 	defer command.Stderr.End()
-	_, err = verify.Servable(ctx, snapshot.VerifySource())
+	_, err = integrity.Servable(ctx, snapshot.VerifySource())
 	return err
 }
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/audit/verify"
+	"chancery/audit/integrity"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/database"
@@ -48,7 +48,7 @@ counted between the two is compared. Signatures in flight when a counter was rea
 				return err
 			}
 
-			var read [][]verify.SignatureCount
+			var read [][]integrity.SignatureCount
 			for _, f := range files {
 				counts, err := server.ReadCounts(f)
 				if err != nil {
@@ -58,9 +58,9 @@ counted between the two is compared. Signatures in flight when a counter was rea
 			}
 
 			counts := read[len(read)-1]
-			var reset []verify.SignatureCount
+			var reset []integrity.SignatureCount
 			if len(read) == 2 {
-				counts, reset = verify.CountsBetween(read[0], read[1])
+				counts, reset = integrity.CountsBetween(read[0], read[1])
 				for _, r := range reset {
 					plaintext.Printf(c.OutOrStdout(),
 						"note: %s line %d: the counter was reset since %s, or is not the same; not compared\n",
@@ -78,7 +78,7 @@ counted between the two is compared. Signatures in flight when a counter was rea
 			if err != nil {
 				return err
 			}
-			tally, err := verify.ReadTally(c.Context(), st, head.Size)
+			tally, err := integrity.ReadTally(c.Context(), st, head.Size)
 			if err != nil {
 				return err
 			}
@@ -106,7 +106,7 @@ counted between the two is compared. Signatures in flight when a counter was rea
 
 // showSurplus returns how many keys it could not compare.
 func showSurplus(
-	out io.Writer, tally *verify.Tally, counts []verify.SignatureCount, witness verify.Witness, skew time.Duration,
+	out io.Writer, tally *integrity.Tally, counts []integrity.SignatureCount, witness integrity.Witness, skew time.Duration,
 ) (gaps int, err error) {
 	surplus := 0
 	for _, count := range counts {

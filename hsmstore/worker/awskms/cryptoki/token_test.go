@@ -14,7 +14,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
 	"github.com/miekg/pkcs11"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/awskms"
 	"chancery/hsmstore/device"
 	"chancery/hsmstore/protocol"
@@ -67,7 +67,7 @@ func (s *session) expect(what string, err error, want pkcs11.Error) {
 
 // generateWith uses the templates of a ceremony, with some attributes of the private key replaced.
 func (s *session) generateWith(alg *keyalg.Algorithm, changed ...*pkcs11.Attribute) (public, private pkcs11.ObjectHandle, err error) {
-	o := protocol.KeyObject{ID: protocol.NewKeyID("root"), Name: "root", Purpose: base.PurposeIssuer, Subject: []byte{0x30, 0}}
+	o := protocol.KeyObject{ID: protocol.NewKeyID("root"), Name: "root", Purpose: logformat.PurposeIssuer, Subject: []byte{0x30, 0}}
 	templates := keyops.StrictTemplates(o, alg)
 	mechanism, parameters := (&keyops.Token{}).GenerationMechanism(alg)
 	templates.Public = slices.Concat(parameters[0], templates.Public)

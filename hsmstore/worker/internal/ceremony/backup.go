@@ -10,7 +10,7 @@ import (
 
 	"github.com/miekg/pkcs11"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/protocol/keyuse"
@@ -155,7 +155,7 @@ func (wr *wrapper) backupTest(q protocol.TestKey) (v protocol.BackupVerdict, err
 // (docs/reference/encodings.md). A key that fails is reported in its result, and does not end the process.
 func (wr *wrapper) proveBackup(q protocol.ProveBackup) ([]protocol.BackupProof, error) {
 	ledger, err := hex.DecodeString(q.Ledger)
-	validLedger := err == nil && len(ledger) == len(base.LedgerID{})
+	validLedger := err == nil && len(ledger) == len(logformat.LedgerID{})
 	if !validLedger || len(q.Nonces) != len(q.Keys) {
 		return nil, protocol.Faultf(protocol.ExitProtocol, "proof of a backup is malformed")
 	}
@@ -181,7 +181,7 @@ func (wr *wrapper) proveBackup(q protocol.ProveBackup) ([]protocol.BackupProof, 
 
 		// This process composes the text, and the server chooses only its ledger ID and nonce. So a proof cannot be used to have
 		// a CA's key sign anything else.
-		text := keyuse.ProofText(base.LedgerID(ledger), sha256.Sum256(w.Key.SPKI), wr.ceremony.serial, [32]byte(q.Nonces[i]))
+		text := keyuse.ProofText(logformat.LedgerID(ledger), sha256.Sum256(w.Key.SPKI), wr.ceremony.serial, [32]byte(q.Nonces[i]))
 		if p.Signature, p.Weak, err = wr.proveWrapped(t, w, pub, alg, text); err != nil {
 			p.Why = err.Error()
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/miekg/pkcs11"
 
 	"chancery/admin/quorum"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/pintries"
 	"chancery/hsmstore/protocol/spentapprovals"
@@ -125,7 +125,7 @@ func (c *ceremony) checkNewKey(o protocol.KeyObject) error {
 		return fmt.Errorf("%w: the key belongs on %s, not on %s", quorum.ErrNotGranted, on, c.setup.HSM)
 	}
 
-	hsmsOwn := o.Purpose == base.PurposeCheckpoint || o.Purpose == base.PurposeProbe
+	hsmsOwn := o.Purpose == logformat.PurposeCheckpoint || o.Purpose == logformat.PurposeProbe
 	if staysHere := hsmsOwn || c.setup.Role == protocol.RoleOffline; staysHere && o.Replicable {
 		return errMustStay
 	}

@@ -14,7 +14,7 @@ import (
 
 	"chancery/admin/quorum"
 	"chancery/admin/signlimit"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/internal/officertest"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/spentapprovals"
@@ -106,7 +106,7 @@ func sending(command byte, request any) func(*guarded) error {
 	return func(g *guarded) error { return g.send(command, request) }
 }
 
-func newKeyObject(purpose base.Purpose) protocol.KeyObject {
+func newKeyObject(purpose logformat.Purpose) protocol.KeyObject {
 	o := protocol.KeyObject{ID: protocol.NewKeyID("k"), Name: "k", Purpose: purpose, Algorithm: "P-256", Replicable: true}
 	o.Act = quorum.GenerateKeyAct(o.Name, purpose.String(), o.Algorithm, nil) + " on m1,m3"
 	return o
@@ -143,7 +143,7 @@ func TestCeremonyOpensOnlyWithAValidApproval(t *testing.T) {
 }
 
 func TestKeyIsGeneratedOnceAndWhereApproved(t *testing.T) {
-	key := newKeyObject(base.PurposeIssuer)
+	key := newKeyObject(logformat.PurposeIssuer)
 	generate := sending(protocol.CmdGenerate, []protocol.KeyObject{key})
 
 	checkVariants(t, key.Act, generate, map[string]variant{
@@ -167,12 +167,12 @@ func TestKeyIsGeneratedOnlyAsApproved(t *testing.T) {
 		reason string
 	}{
 		"approved":          {func(*object) {}, reachesLogin},
-		"other purpose":     {func(o *object) { o.Purpose = base.PurposeDigest }, "is not about key"},
+		"other purpose":     {func(o *object) { o.Purpose = logformat.PurposeDigest }, "is not about key"},
 		"other algorithm":   {func(o *object) { o.Algorithm = "P-384" }, "is not about key"},
 		"ID of another key": {func(o *object) { o.ID = protocol.NewKeyID("other") }, "was not made for this key"},
 		"extractable":       {func(o *object) { o.Replicable = true }, "must not be able to leave"},
 	} {
-		key := newKeyObject(base.PurposeCheckpoint)
+		key := newKeyObject(logformat.PurposeCheckpoint)
 		key.Replicable = false
 		c.change(&key)
 		expect.Error(t, name, newGuarded(t, key.Act).send(protocol.CmdGenerate, []object{key}), c.reason)
@@ -180,7 +180,7 @@ func TestKeyIsGeneratedOnlyAsApproved(t *testing.T) {
 }
 
 func TestKeyIsDestroyedOnlyAsApproved(t *testing.T) {
-	request := newKeyObject(base.PurposeCode).Destruction()
+	request := newKeyObject(logformat.PurposeCode).Destruction()
 	checkVariants(t, quorum.DestroyKeyAct("k", sha256.Sum256(nil)), sending(protocol.CmdDestroy, request), map[string]variant{
 		"approved":  {unchanged, reachesLogin},
 		"other key": {func(g *guarded) { g.open.Acts = []string{quorum.DestroyKeyAct("k", [32]byte{1})} }, notInGrant},
@@ -200,7 +200,7 @@ func TestCopyIsClearedOnlyAsApproved(t *testing.T) {
 func TestKeyIsImportedOnlyAsApproved(t *testing.T) {
 	act := quorum.ImportKeyAct("k", "code", "P-256", nil, sha256.Sum256(nil))
 	importKey := func(g *guarded) error {
-		request := protocol.ImportKey{Approval: g.open.Approval, Act: act, Key: newKeyObject(base.PurposeCode)}
+		request := protocol.ImportKey{Approval: g.open.Approval, Act: act, Key: newKeyObject(logformat.PurposeCode)}
 		g.open = protocol.OpenCeremony{}
 		return g.send(protocol.CmdImport, request)
 	}
@@ -217,7 +217,7 @@ func TestKeyIsImportedOnlyAsApproved(t *testing.T) {
 func TestKeyIsExportedOnlyAsApproved(t *testing.T) {
 	to, err := x509.MarshalPKIXPublicKey(&rsa.PublicKey{N: new(big.Int).Lsh(big.NewInt(1), 2047), E: 65537})
 	check(t, err)
-	request := protocol.Export{Key: newKeyObject(base.PurposeCode), WrappingKey: to, Mechanism: protocol.ImportRSAAES, CAKeys: true}
+	request := protocol.Export{Key: newKeyObject(logformat.PurposeCode), WrappingKey: to, Mechanism: protocol.ImportRSAAES, CAKeys: true}
 
 	witnessed := func(g *guarded) {
 		rule := &signlimit.Witnessed{Witnesses: []string{fakewitness.New("one.example").Key()}, Quorum: 1}
@@ -234,7 +234,7 @@ func TestKeyIsExportedOnlyAsApproved(t *testing.T) {
 		"witnessed key": {witnessed, "so it cannot leave"},
 	})
 
-	request.Key.Purpose = base.PurposeIssuer
+	request.Key.Purpose = logformat.PurposeIssuer
 	checkVariants(t, request.Act(), sending(protocol.CmdExport, request), map[string]variant{
 		"CA key that the signer allows":      {func(g *guarded) { g.setup.Guard.ExportCAKeys = true }, reachesLogin},
 		"CA key that only the server allows": {unchanged, "never leaves the HSMs"},

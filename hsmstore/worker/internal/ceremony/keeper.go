@@ -8,7 +8,7 @@ import (
 
 	"github.com/miekg/pkcs11"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/worker/internal/token"
 )
@@ -63,7 +63,7 @@ func lend(lending *net.UnixConn, pin string) {
 			return
 		}
 
-		_, err = pipe.Write(base.EncodeList([]byte(pin)))
+		_, err = pipe.Write(logformat.EncodeList([]byte(pin)))
 		pipe.Close()
 		if err != nil {
 			return

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"chancery/admin/quorum"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/statelog"
 )
@@ -61,7 +61,7 @@ func (c *ceremony) mayCopy(w protocol.WrappedKey) error {
 }
 
 // mayHold refuses a key that is not for the role which the token was bound to.
-func (c *ceremony) mayHold(p base.Purpose) error {
+func (c *ceremony) mayHold(p logformat.Purpose) error {
 	role, err := c.role()
 	if err != nil {
 		return err

@@ -7,7 +7,7 @@ import (
 	"github.com/miekg/pkcs11"
 
 	"chancery/admin/quorum"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/device"
 	"chancery/hsmstore/internal/officertest"
 	"chancery/hsmstore/protocol"
@@ -63,7 +63,7 @@ func TestKeyIsCopiedOnlyAsApproved(t *testing.T) {
 		"other HSM":      {func(w *request) { w.Target = "m3" }, "is not that of HSM", "this is HSM m2"},
 		"other serial":   {func(w *request) { w.Serial = "m3" }, "is not that of HSM", unvouched},
 		"other subject":  {func(w *request) { w.Key.Subject = nil }, "another issuer name", unvouched},
-		"other purpose":  {func(w *request) { w.Key.Purpose = base.PurposeDigest }, "on the token, not", unvouched},
+		"other purpose":  {func(w *request) { w.Key.Purpose = logformat.PurposeDigest }, "on the token, not", unvouched},
 	}
 
 	// The source wraps only once, so the refusals come first.

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"chancery/admin/quorum"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/refusals"
 	"chancery/hsmstore/protocol/spentapprovals"
@@ -111,7 +111,7 @@ func Run(run func(*Process) error) int {
 		return protocol.ExitOK
 	case !errors.As(err, &f):
 		f = &protocol.Fault{Code: protocol.ExitProtocol, Err: err}
-	case f.Code == protocol.ExitJournal && base.IsDiskFull(err):
+	case f.Code == protocol.ExitJournal && logformat.IsDiskFull(err):
 		f = &protocol.Fault{Code: protocol.ExitDiskFull, Err: err}
 	}
 
@@ -164,7 +164,7 @@ func connect() (*Process, error) {
 
 	defer clear(b)
 
-	items, _ := base.ParseList(b) // a list that is cut short has no items
+	items, _ := logformat.ParseList(b) // a list that is cut short has no items
 	if len(items) != 3 {
 		return nil, fmt.Errorf("descriptor %d: a setup and two PINs are expected", protocol.ChildSecrets)
 	}

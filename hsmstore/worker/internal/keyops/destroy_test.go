@@ -3,7 +3,7 @@ package keyops
 import (
 	"testing"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/worker/internal/token"
@@ -22,7 +22,7 @@ func TestDestroyKeyRemovesOnlyTheApprovedKey(t *testing.T) {
 	}
 
 	generate := func(name string) protocol.KeyObject {
-		o := protocol.KeyObject{ID: protocol.NewKeyID(name), Name: name, Purpose: base.PurposeCode, Algorithm: alg.Name}
+		o := protocol.KeyObject{ID: protocol.NewKeyID(name), Name: name, Purpose: logformat.PurposeCode, Algorithm: alg.Name}
 		created, err := hsm.GeneratePair(o, alg, false)
 		if err != nil {
 			t.Fatal(err)

@@ -6,8 +6,8 @@ import (
 
 	"golang.org/x/mod/sumdb/tlog"
 
+	"chancery/admin/approvalterms"
 	"chancery/admin/quorum"
-	"chancery/admin/terms"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/follower"
 	"chancery/hsmstore/protocol/keyuse"
@@ -51,7 +51,7 @@ func (w *worker) checkRootCRL(b *keyuse.Binding, tbs []byte, now time.Time) erro
 }
 
 // overtakenByUsers marks the refusal of a signed approval as no alarm if it is of other users, and the users have only just changed.
-func overtakenByUsers(refusal error, w *terms.SignedApproval, tenure quorum.Tenure, since, now time.Time) error {
+func overtakenByUsers(refusal error, w *approvalterms.SignedApproval, tenure quorum.Tenure, since, now time.Time) error {
 	ofOtherUsers := w != nil && !tenure.Includes(w.Votes.UserList.Digest())
 	if ofOtherUsers && now.Sub(since).Abs() < inFlight {
 		return overtakenError{refusal}

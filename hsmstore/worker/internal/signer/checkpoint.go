@@ -12,7 +12,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"chancery/admin/quorum"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/statelog"
 )
@@ -148,7 +148,7 @@ func (w *worker) tellLastCheckpoint(f protocol.Frame) {
 	w.mu.RLock()
 	k := w.keys[q.Key]
 	w.mu.RUnlock()
-	if k == nil || k.binding.Purpose != base.PurposeCheckpoint {
+	if k == nil || k.binding.Purpose != logformat.PurposeCheckpoint {
 		w.reply(f.ID, protocol.StatusKeyFault, []byte("the worker has no such key"))
 		return
 	}

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 
 	"chancery/admin/quorum"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/follower"
 	"chancery/hsmstore/protocol/keyalg"
@@ -88,7 +88,7 @@ func workerWithToken(t *testing.T) *worker {
 }
 
 // generateLabelled generates a P-256 key with any label.
-func generateLabelled(t *testing.T, w *worker, label string, purpose base.Purpose) protocol.PinnedKey {
+func generateLabelled(t *testing.T, w *worker, label string, purpose logformat.Purpose) protocol.PinnedKey {
 	p := protocol.PinnedKey{ID: protocol.NewKeyID("k"), Name: "k", Algorithm: "P-256", Purpose: purpose}
 	alg, err := keyalg.ByName(p.Algorithm)
 	check(t, err)
@@ -108,9 +108,9 @@ func generateLabelled(t *testing.T, w *worker, label string, purpose base.Purpos
 func TestWorkerLoadsKeysOnlyAsApproved(t *testing.T) {
 	type pin = protocol.PinnedKey
 	w := workerWithToken(t)
-	own := generateLabelled(t, w, "chancery:code:k", base.PurposeCode)
-	unfit := generateLabelled(t, w, "chancery:decrypt:k", base.PurposeDecrypt)
-	adopted := generateLabelled(t, w, "legacy", base.PurposeCode)
+	own := generateLabelled(t, w, "chancery:code:k", logformat.PurposeCode)
+	unfit := generateLabelled(t, w, "chancery:decrypt:k", logformat.PurposeDecrypt)
+	adopted := generateLabelled(t, w, "legacy", logformat.PurposeCode)
 	adopted.Adopted = &protocol.Adopted{Label: "legacy"}
 	approve(t, w, quorum.AdoptKeyAct("k", "code", "P-256", nil, sha256.Sum256(adopted.SPKI)))
 
@@ -120,12 +120,12 @@ func TestWorkerLoadsKeysOnlyAsApproved(t *testing.T) {
 		reason string
 	}{
 		"own":                    {own, func(*pin) {}, ""},
-		"own, other purpose":     {own, func(p *pin) { p.Purpose = base.PurposeDigest }, "generated for code, not for digest"},
+		"own, other purpose":     {own, func(p *pin) { p.Purpose = logformat.PurposeDigest }, "generated for code, not for digest"},
 		"own, other public key":  {own, func(p *pin) { p.SPKI = adopted.SPKI }, "not the pinned one"},
 		"own as adopted":         {own, func(p *pin) { p.Adopted = &protocol.Adopted{CKAID: p.ID[:]} }, "not an adopted key"},
 		"unfit algorithm":        {unfit, func(*pin) {}, "cannot serve the purpose decrypt"},
 		"adopted":                {adopted, func(*pin) {}, ""},
-		"adopted, other purpose": {adopted, func(p *pin) { p.Purpose = base.PurposeDigest }, "have not approved"},
+		"adopted, other purpose": {adopted, func(p *pin) { p.Purpose = logformat.PurposeDigest }, "have not approved"},
 		"adopted, other name":    {adopted, func(p *pin) { p.Name = "other" }, "have not approved"},
 		"adopted as own":         {adopted, func(p *pin) { p.Adopted = nil }, "no Chancery label"},
 	} {
@@ -141,7 +141,7 @@ func TestWorkerKeepsToTheRoleOfItsToken(t *testing.T) {
 	expect.Outcome(t, "the same role", w.bindRole(bound, protocol.RoleCheckpoint), "")
 	expect.Error(t, "no role", w.bindRole(bound, protocol.RoleAll), "was bound to role checkpoint")
 
-	_, err := w.findKey(generateLabelled(t, w, "chancery:code:k", base.PurposeCode))
+	_, err := w.findKey(generateLabelled(t, w, "chancery:code:k", logformat.PurposeCode))
 	expect.Error(t, "loading a code key", err, "has the role checkpoint")
 	expect.Error(t, "starting with a code key", w.bindRole(bound, protocol.RoleCheckpoint), "needs a token of its own")
 }
@@ -151,7 +151,7 @@ func TestWorkerSignsOnlyTheCheckpointThatTheSignerHasRead(t *testing.T) {
 	folder := w.child.Setup.Folder
 	check(t, os.WriteFile(folder.Authority(), []byte("ledger 01\n"), 0o600))
 
-	read := base.Tree{Size: 2, Range: []tlog.Hash{{1}}}
+	read := logformat.Tree{Size: 2, Range: []tlog.Hash{{1}}}
 	start := protocol.Start{Tree: read, Delivery: protocol.Delivery{UserListChain: protocol.UserListChain{Ledger: "01"}}}
 	check(t, follower.Start(folder, start, follower.ByServer))
 	shown := protocol.Entries{Round: 1, Checkpoint: &protocol.Continuation{Size: 2, Root: read.Root()}}

@@ -12,8 +12,8 @@ import (
 
 	"github.com/miekg/pkcs11"
 
-	"chancery/admin/terms"
-	"chancery/audit/base"
+	"chancery/admin/approvalterms"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
@@ -93,7 +93,7 @@ func (w *worker) findKey(p protocol.PinnedKey) (*workerKey, error) {
 		return nil, fmt.Errorf("it is for %s, the HSM has the role %s", k.binding.Purpose, w.role)
 	}
 
-	if k.binding.Purpose == base.PurposeCheckpoint {
+	if k.binding.Purpose == logformat.PurposeCheckpoint {
 		if err := w.loadLastCheckpoint(k); err != nil {
 			return nil, &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 		}
@@ -136,7 +136,7 @@ func (w *worker) resolveBinding(k *workerKey, p protocol.PinnedKey, changeable b
 
 	adopted := p.Adopted != nil
 	labelUnprotected := w.weak || changeable
-	lacksIssuerName := labelled == base.PurposeIssuer && len(v[pkcs11.CKA_SUBJECT]) == 0
+	lacksIssuerName := labelled == logformat.PurposeIssuer && len(v[pkcs11.CKA_SUBJECT]) == 0
 	if adopted || labelUnprotected || lacksIssuerName {
 		w.journalMu.Lock()
 		agrees, err := w.recordBinding(k.binding.SPKIHash, p.BindingDigest())
@@ -194,7 +194,7 @@ func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 	if ok && f.Op == protocol.OpSignSeveral {
 		// Several messages need an intent. That rules out checkpoints, whose sizes are checked one at a time.
 		messages = protocol.SplitItems(message)
-		ok = len(messages) > 0 && intent != base.NoIndex
+		ok = len(messages) > 0 && intent != logformat.NoIndex
 	}
 	if !ok {
 		w.fail(protocol.Faultf(protocol.ExitProtocol, "sign request of %d bytes", len(f.Payload)))
@@ -232,7 +232,7 @@ func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 	rec := journal.Record{Kind: journal.KindIntent, Key: b.SPKIHash, SHA256: sha256.Sum256(messages[0]), Number: intent}
 	if len(messages) > 1 {
 		rec.More = uint32(len(messages) - 1)
-		rec.SHA256 = base.BatchRoot(messages)
+		rec.SHA256 = logformat.BatchRoot(messages)
 	}
 
 	var details []journal.Record
@@ -287,7 +287,7 @@ func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 }
 
 // describe returns the records that say what a request signs. Only a signer compares its journals with the audit log, and so needs them.
-func (w *worker) describe(k *workerKey, p keyuse.Parsed, messages [][]byte, approvals []terms.Use) []journal.Record {
+func (w *worker) describe(k *workerKey, p keyuse.Parsed, messages [][]byte, approvals []approvalterms.Use) []journal.Record {
 	if w.child.Setup.Folder == "" {
 		return nil
 	}
@@ -412,7 +412,7 @@ func (k *workerKey) contentKey(e keyuse.Envelope, block []byte) []byte {
 // checkIntent enforces that only checkpoints and probes are signed without an intent, and that these never have one.
 func checkIntent(k keyuse.Kind, intent uint64) error {
 	exempt := k == keyuse.KindCheckpoint || k == keyuse.KindProbe
-	if exempt != (intent == base.NoIndex) {
+	if exempt != (intent == logformat.NoIndex) {
 		return fmt.Errorf("an intent is needed for everything but checkpoints and probes")
 	}
 	return nil

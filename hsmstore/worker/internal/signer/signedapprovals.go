@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"time"
 
+	"chancery/admin/approvalterms"
 	"chancery/admin/signlimit"
-	"chancery/admin/terms"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/follower"
 	"chancery/hsmstore/protocol/keyuse"
@@ -26,17 +26,17 @@ func approvedJob(f protocol.Frame) job {
 // that is not a [protocol.Fault] is a refusal.
 func (w *worker) checkSignedApprovals(
 	set *signlimit.Set, clock signlimit.Clock, q witnessed.Request, needs []signlimit.NeededSignedApproval, encoded []byte,
-) (uses []terms.Use, err error) {
+) (uses []approvalterms.Use, err error) {
 	if len(needs) == 0 {
 		return nil, nil
 	}
 
-	evaluate, usersSince, err := follower.Evaluation(w.child.Setup.Folder, set, clock)
+	evaluator, usersSince, err := follower.Evaluator(w.child.Setup.Folder, set, clock)
 	if err != nil {
 		return nil, &protocol.Fault{Code: protocol.ExitJournal, Err: err}
 	}
 
-	var signedApproval *terms.SignedApproval
+	var signedApproval *approvalterms.SignedApproval
 	if len(encoded) > 0 {
 		if err := json.Unmarshal(encoded, &signedApproval); err != nil {
 			return nil, fmt.Errorf("the signed approval is malformed: %.200v", err)
@@ -44,9 +44,9 @@ func (w *worker) checkSignedApprovals(
 	}
 
 	for _, need := range needs {
-		use, err := evaluate.Check(q.Key, need, q.Messages[need.Message], signedApproval)
+		use, err := evaluator.Check(q.Key, need, q.Messages[need.Message], signedApproval)
 		if err != nil {
-			return nil, overtakenByUsers(err, signedApproval, evaluate.Tenure, usersSince, clock.Now)
+			return nil, overtakenByUsers(err, signedApproval, evaluator.Tenure, usersSince, clock.Now)
 		}
 		if use == nil {
 			continue
@@ -62,7 +62,7 @@ func (w *worker) checkSignedApprovals(
 }
 
 // spend reports whether the uses are durably spent on their messages. Otherwise it has answered the request.
-func (w *worker) spend(id uint64, uses []terms.Use) bool {
+func (w *worker) spend(id uint64, uses []approvalterms.Use) bool {
 	for _, use := range uses {
 		err := w.signingLimits.signedApprovals.Spend(use)
 		if errors.Is(err, spentapprovals.ErrSpent) {

@@ -15,7 +15,7 @@ import (
 	"github.com/miekg/pkcs11"
 
 	"chancery/admin/quorum"
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
@@ -44,7 +44,7 @@ type worker struct {
 	signingLimits *signingLimitGuard // nil unless the worker is guarded
 
 	mu     sync.RWMutex // guards the next three
-	ledger base.LedgerID
+	ledger logformat.LedgerID
 	origin string
 	keys   map[protocol.KeyID]*workerKey
 
@@ -485,13 +485,13 @@ func (w *worker) pinLedger(req protocol.LoadRequest) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	pinned := w.ledger != (base.LedgerID{})
-	differs := w.ledger != base.LedgerID(id) || w.origin != req.Origin
+	pinned := w.ledger != (logformat.LedgerID{})
+	differs := w.ledger != logformat.LedgerID(id) || w.origin != req.Origin
 	if pinned && differs {
 		return fmt.Errorf("load request: this worker serves audit log %x", w.ledger[:8])
 	}
 
-	w.ledger = base.LedgerID(id)
+	w.ledger = logformat.LedgerID(id)
 	w.origin = req.Origin
 	return nil
 }
@@ -535,7 +535,7 @@ func (w *worker) learnUserLists(f protocol.Frame) {
 	}
 
 	learn, err := a.NewUserLists(c)
-	ofOtherLedger := ledger != (base.LedgerID{}) && c.Ledger != hex.EncodeToString(ledger[:])
+	ofOtherLedger := ledger != (logformat.LedgerID{}) && c.Ledger != hex.EncodeToString(ledger[:])
 	if err == nil && ofOtherLedger {
 		err = fmt.Errorf("%w: the lists of users belong to another audit log", quorum.ErrNotGranted)
 	}

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"chancery/admin/approvalterms"
 	"chancery/admin/signlimit"
-	"chancery/admin/terms"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/follower"
 	"chancery/hsmstore/protocol/keyuse"
@@ -91,7 +91,7 @@ func (w *worker) unpack(b *keyuse.Binding, enclosed [][]byte) (messages, content
 // last message.
 func (w *worker) admit(
 	f job, k *workerKey, b *keyuse.Binding, kind keyuse.Kind, intent uint64, messages, contents [][]byte,
-) (spent []terms.Use, ok bool) {
+) (spent []approvalterms.Use, ok bool) {
 	if w.signingLimits == nil {
 		return nil, true
 	}
@@ -151,7 +151,9 @@ func (w *worker) admit(
 }
 
 // checkUnder evaluates a request against a set of signing limits, and changes nothing.
-func (w *worker) checkUnder(set *signlimit.Set, clock signlimit.Clock, q witnessed.Request, f job) (signlimit.Verdict, []terms.Use, error) {
+func (w *worker) checkUnder(
+	set *signlimit.Set, clock signlimit.Clock, q witnessed.Request, f job,
+) (signlimit.Verdict, []approvalterms.Use, error) {
 	verdict, err := set.Check(q.Request, clock)
 	if err != nil {
 		return verdict, nil, err

@@ -9,7 +9,7 @@ import (
 
 	"github.com/miekg/pkcs11"
 
-	"chancery/audit/base"
+	"chancery/audit/logformat"
 	"chancery/hsmstore/device"
 	"chancery/hsmstore/protocol"
 )
@@ -104,7 +104,7 @@ func (t *Token) unpackNames(h pkcs11.ObjectHandle, into map[uint][]byte) error {
 		return Classify("reading the label", err)
 	}
 	text, name, id, ok := device.UnpackLabel(string(as[0].Value))
-	if purpose, err := base.ParsePurpose(text); ok && err == nil {
+	if purpose, err := logformat.ParsePurpose(text); ok && err == nil {
 		into[pkcs11.CKA_ID] = id
 		into[pkcs11.CKA_LABEL] = []byte(protocol.KeyLabel(purpose, name))
 	}

@@ -1,0 +1,22 @@
+package auditwhy
+
+import (
+	"io"
+	"testing"
+
+	"chancery/test/kit/expect"
+)
+
+func TestAttemptsOfABatchAreNotGivenToOneUse(t *testing.T) {
+	use := keyUse{Members: map[string]uint64{"beta": 2}, Intent: 57}
+	row := func() string {
+		rows := table{out: io.Discard}
+		use.memberRow(&rows, "beta")
+		return rows.String()
+	}
+
+	expect.Equal(t, "the released row", row(), "member       beta, 2 signing attempts\n")
+
+	use.Position = new(0)
+	expect.Equal(t, "the row of a batch", row(), "member       beta, asked 2 times in all for the uses that entry 57 records together\n")
+}
