@@ -42,8 +42,6 @@ func (s *server) flags(c *cobra.Command) {
 	s.Flags(f)
 	f.StringVar(&s.Token, "token", "", "an API `TOKEN`; prefer CHANCERY_TOKEN or --token-file, which other users of the machine cannot see")
 	cmdline.MarkConnection(f, "token")
-	cmdline.Alias(f, "url", "server")
-	cmdline.Alias(f, "root", "roots")
 	_ = c.RegisterFlagCompletionFunc("context", login.CompleteNames) // the flag exists
 }
 
@@ -72,7 +70,7 @@ func send(ctx context.Context, to connection.Target, op api.Operation, body []by
 
 // connect decides on the server and the credential, and creates the client.
 func (s *server) connect(ctx context.Context) error {
-	err := s.Resolve(connection.Habits{Vouched: cijob.HasIDToken() || s.anonymous, MixVariables: true})
+	err := s.Resolve(connection.Options{Vouched: cijob.HasIDToken() || s.anonymous, MixVariables: true})
 	if errors.Is(err, connection.ErrNoServer) {
 		return exit.With(exit.Usage, err)
 	}

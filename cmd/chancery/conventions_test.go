@@ -2,6 +2,8 @@ package main
 
 import (
 	"io"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -29,24 +31,22 @@ func TestLongFlagWithOneDashIsRefused(t *testing.T) {
 	refuses(t, exit.Usage, "give one NAME", "key", "disable", "--reason", "-reason") // as a value it is only text
 }
 
-// The flag --lifetime meant two things. Each has its own name, which it still sets.
-func TestLifetimeIsAnEarlierName(t *testing.T) {
-	eachCommand(t, root(), func(t *testing.T, _ string, c *cobra.Command) {
-		earlier := c.Flag("lifetime")
-		if earlier == nil {
-			return
-		}
-		if !earlier.Hidden {
-			t.Fatal("the help shows --lifetime, want cmdline.ValidFor or cmdline.RequestExpires")
-		}
+// Each command and flag has one name, which the help shows.
+func TestNothingHasASecondName(t *testing.T) {
+	forPrograms := []string{"manual-pages", "hsm trust --only-check"} // our own programs and scripts type these
 
-		name := "valid-for"
-		if c.Flag("request-expires") != nil {
-			name = "request-expires"
+	eachCommand(t, root(), func(t *testing.T, path string, c *cobra.Command) {
+		for ; c.HasParent(); c = c.Parent() {
+			if len(c.Aliases) > 0 || c.Hidden && !slices.Contains(forPrograms, path) {
+				t.Errorf("%s is hidden or has aliases", c.CommandPath())
+			}
+
+			c.Flags().VisitAll(func(f *pflag.Flag) {
+				if f.Hidden && !slices.Contains(forPrograms, path+" --"+f.Name) {
+					t.Errorf("--%s is hidden", f.Name)
+				}
+			})
 		}
-		expect.Outcome(t, "parsing --lifetime", c.ParseFlags(strings.Fields("--lifetime 3d")), "")
-		expect.Equal(t, "--"+name, c.Flag(name).Value.String(), "72h0m0s")
-		expect.Equal(t, "--"+name+" counts as given", c.Flags().Changed(name), true)
 	})
 }
 
@@ -54,7 +54,6 @@ func TestLifetimeIsAnEarlierName(t *testing.T) {
 var notNouns = map[string]string{
 	"acme":         "its nouns are the groups below it",
 	"audit":        "there is one audit log, which the server writes",
-	"auth":         "its nouns are the groups below it",
 	"ceremony":     "a ceremony is a file that its author keeps",
 	"config":       "there is one configuration, which an administrator writes",
 	"hsm ceilings": "there is one set of them, which is derived from the policies",
@@ -84,7 +83,7 @@ func TestEveryNounHasCreateListAndShow(t *testing.T) {
 
 	for path, noun := range groups {
 		for _, verb := range []string{"create", "list", "show"} {
-			has := slices.ContainsFunc(noun.Commands(), func(c *cobra.Command) bool { return c.Name() == verb || c.HasAlias(verb) })
+			has := slices.ContainsFunc(noun.Commands(), func(c *cobra.Command) bool { return c.Name() == verb })
 			reason := cmdline.WhyLacking(noun, verb)
 			if has == (reason != "") {
 				t.Errorf("%s %s: it exists: %t, its reason to be missing: %q; want the command or cmdline.Lacks", path, verb, has, reason)
@@ -96,35 +95,24 @@ func TestEveryNounHasCreateListAndShow(t *testing.T) {
 	}
 }
 
-func TestProfileStartsFromAnother(t *testing.T) {
-	const original = `{"description": "Servers", "keys": ["P-256", "RSA-2048"], "validity": "90d", "key_usage": ["digitalSignature"],
-		"names": {"kinds": ["dns"], "wildcards": true}}`
-	const list = `{"policies": [{"kind": "profile", "name": "tls-server", "state": "active", "document": ` + original + `}]}`
-	server := cannedAPI{"GET policies": list, "GET policies/profile/tls-server": list}
-
-	out, err := server.run(t, "profile create week --from tls-server --validity 7d --permit lab.example --dry-run")
-	expect.Outcome(t, "profile create", err, "")
-	expect.Contains(t, "the request", out, `{"description":"Based on tls-server","key_usage":["digitalSignature"],`+
-		`"keys":["P-256","RSA-2048"],"names":{"kinds":["dns"],"permit":["dns:lab.example"],"wildcards":true},"validity":"7d"}`)
-
-	for line, want := range map[string]string{
-		"profile create week":                                "--from tls-server",
-		"profile create week --from tls-sever":               "(did you mean tls-server?)",
-		"profile create week --from tls-server --validity 7": "is not a duration",
-		"profile create week --from tls-server --permit=":    "--permit has an empty value",
-		"profile create week --from tls-server --permit=,":   "--permit has an empty value",
-		"profile create week --file week.json --validity 7d": "leave --validity out",
-		"profile create tls-server --from tls-server":        "the profile tls-server exists",
-	} {
-		_, err := server.run(t, line)
-		expect.Error(t, line, err, want)
+func TestPolicyEditSavesADraft(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "week.json")
+	err := os.WriteFile(file, []byte(`{"keys": ["P-256"], "validity": "7d", "key_usage": ["digitalSignature"]}`), 0o600)
+	expect.Outcome(t, "writing the profile", err, "")
+	server := cannedAPI{
+		"GET policies":               `{"policies": []}`,
+		"POST policies/profile/week": `{"kind": "profile", "name": "week", "version": 3, "state": "draft"}`,
 	}
+
+	out, err := server.run(t, "policy edit profile week --draft --file "+file)
+	expect.Outcome(t, "policy edit --draft", err, "")
+	expect.Equal(t, "the output", out, "profile week version 3 is draft\n")
 }
 
 func TestApproveImpliesSign(t *testing.T) {
 	server := newRecordingServer(t)
 	server.reads = true
-	for _, line := range []string{"approve ID -y --officer ada --key KEY", "approve --yes --officer ada ID --key KEY"} {
+	for _, line := range []string{"approve ID -y --officer ada --officer-key KEY", "approve --yes --officer ada ID --officer-key KEY"} {
 		var shown strings.Builder
 		c := root()
 		c.SetOut(&shown)

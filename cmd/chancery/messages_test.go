@@ -19,7 +19,7 @@ var commandInText = regexp.MustCompile(
 
 var comment = regexp.MustCompile(`(?m)(?:^|\s)// .*$`)
 
-func TestDocsMessagesNameNoHiddenCommand(t *testing.T) {
+func TestDocsMessagesNameRealCommands(t *testing.T) {
 	program := root()
 	err := fs.WalkDir(manual.Repository, ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil {
@@ -34,8 +34,8 @@ func TestDocsMessagesNameNoHiddenCommand(t *testing.T) {
 
 		text, err := fs.ReadFile(manual.Repository, name)
 		for _, found := range commandInText.FindAllSubmatch(comment.ReplaceAll(text, nil), -1) {
-			if word := hiddenWord(program, string(found[1])); word != "" {
-				t.Errorf("%s has %q, but no help shows the command %s", name, found[1], word)
+			if word := unknownWord(program, string(found[1])); word != "" {
+				t.Errorf("%s has %q, but there is no command %s", name, found[1], word)
 			}
 		}
 		return err
@@ -45,16 +45,20 @@ func TestDocsMessagesNameNoHiddenCommand(t *testing.T) {
 	}
 }
 
-// hiddenWord returns the first word of a command line that is a hidden command or an alias, or "".
-func hiddenWord(c *cobra.Command, line string) string {
+// unknownWord returns the word of a command line that follows a group of commands, and is not one of them, or "".
+func unknownWord(c *cobra.Command, line string) string {
 	for word := range strings.FieldsSeq(line) {
-		at := slices.IndexFunc(c.Commands(), func(sub *cobra.Command) bool { return sub.Name() == word || sub.HasAlias(word) })
-		if at < 0 {
-			return ""
+		at := slices.IndexFunc(c.Commands(), func(sub *cobra.Command) bool { return sub.Name() == word })
+		if at >= 0 {
+			c = c.Commands()[at]
+			continue
 		}
-		if c = c.Commands()[at]; c.Hidden || c.Name() != word {
+
+		isOnlyGroup := c.HasParent() && c.HasSubCommands() && c.Name() != "backup" && c.Name() != "recover"
+		if isOnlyGroup && word != "and" && !strings.HasPrefix(word, "-") {
 			return word
 		}
+		return ""
 	}
 	return ""
 }

@@ -41,7 +41,7 @@ func TestSuggestions(t *testing.T) {
 		"certs":                     `unknown command "certs" (did you mean cert?); see chancery --help`,
 		"key disabel k":             "(did you mean disable?); see chancery key --help",
 		"acme order ls":             "(did you mean list?)",
-		"machin list":               "(did you mean service-account?)",
+		"service-acount list":       "(did you mean service-account?)",
 		"cert list --limt 3":        "(did you mean --limit?); see chancery cert list --help",
 		"cert list -json":           "(did you mean --json?)",
 		"context use":               "see chancery context use --help",
@@ -79,11 +79,10 @@ func TestHelp(t *testing.T) {
 		t.Errorf("give each command its place in cli.Groups:\n%s", all)
 	}
 
-	own, connection, _ := strings.Cut(help("seal", "--help"), "Connection flags")
-	expect.Lacks(t, "the help of seal: its own flags", own, "--server")
-	expect.Contains(t, "the help of seal: its connection flags", connection, "--server")
-	expect.Lacks(t, "the help of seal: its connection flags", connection, "--as")
-	expect.Contains(t, "the help of seal: its examples", own, "Examples:\n  chancery encrypt ")
+	own, connection, _ := strings.Cut(help("encrypt", "--help"), "Connection flags")
+	expect.Lacks(t, "the help of encrypt: its own flags", own, "--server")
+	expect.Contains(t, "the help of encrypt: its connection flags", connection, "--server")
+	expect.Contains(t, "the help of encrypt: its examples", own, "Examples:\n  chancery encrypt ")
 }
 
 func TestSurplusArgumentsAreRefused(t *testing.T) {
@@ -126,9 +125,9 @@ func TestEmptyAndHugeListsAreRefused(t *testing.T) {
 	}
 
 	run := func(code int, says string, args ...string) { refuses(t, code, says, append(args, server.flags...)...) }
-	run(exit.Usage, "empty", "reseal", empty, "--to", "orders")
+	run(exit.Usage, "empty", "reencrypt", empty, "--to", "orders")
 	run(exit.Usage, "no endpoint", "cert", "look", empty)
-	run(exit.Failure, "longer than 1 MiB", "reseal", huge, "--to", "orders")
+	run(exit.Failure, "longer than 1 MiB", "reencrypt", huge, "--to", "orders")
 	run(exit.Failure, "larger than 4 MiB", "cert", "look", huge)
 	run(exit.Usage, "larger than 4 MiB", "apply", "-f", policies)
 	if len(server.asked) > 0 {
@@ -136,11 +135,12 @@ func TestEmptyAndHugeListsAreRefused(t *testing.T) {
 	}
 }
 
-// The variables that point programs to this server are those by which reseal finds another service.
-func TestResealRefusesItsOwnServer(t *testing.T) {
+// The variables that point programs to this server are those by which reencrypt finds another service.
+func TestReencryptRefusesItsOwnServer(t *testing.T) {
 	server := newRecordingServer(t)
 	t.Setenv("AWS_ENDPOINT_URL_KMS", server.flags[1]+"/")
-	refuses(t, exit.Usage, "names this Chancery server", append([]string{"reseal", "-", "--from", "aws:", "--to", "k"}, server.flags...)...)
+	refuses(t, exit.Usage, "names this Chancery server",
+		append([]string{"reencrypt", "-", "--from", "aws:", "--to", "k"}, server.flags...)...)
 }
 
 func TestLocalCommandsFindInstalledSettings(t *testing.T) {
@@ -163,7 +163,7 @@ func TestReasonReachesTheOfficers(t *testing.T) {
 	var shown strings.Builder
 	c.SetOut(&shown)
 	server.reads = true
-	args := append([]string{"officer", "accept", "4f2a9c07d1e35b68", "--reason", "ticket 4711", "--dry-run"}, server.flags...)
+	args := append([]string{"people", "accept", "4f2a9c07d1e35b68", "--reason", "ticket 4711", "--dry-run"}, server.flags...)
 	if err := cmdline.Execute(t.Context(), c, args); err != nil || !strings.Contains(shown.String(), `"reason":"ticket 4711"`) {
 		t.Errorf("the dry run = %v, want it to show the reason in the request:\n%s", err, &shown)
 	}
@@ -181,7 +181,7 @@ func TestEncryptionContext(t *testing.T) {
 	run := func(code int, says, line string) {
 		refuses(t, code, says, append(strings.Fields(line), server.flags...)...)
 	}
-	run(exit.Usage, "two values", "encrypt - --key k --encryption-context c=1 --context c=2")
+	run(exit.Usage, "two values", "encrypt - --key k --encryption-context c=1 --encryption-context c=2")
 	run(exit.Usage, "two values", "encrypt - --key k --encryption-context c=1,c=2")
 	run(exit.Verify, `does not have "c="`, "decrypt testdata/empty.sealed --out - --encryption-context c=")
 }

@@ -112,8 +112,6 @@ func SignCommand(s Server, defaultKey string) *cobra.Command {
 
 	f.BoolVar(&w.upload, "upload", false, "send the files to the server, which checks the digests against them and keeps nothing")
 	f.BoolVar(&w.wait, "wait", false, "wait for the approval, or for the second builder")
-	f.BoolVar(&w.wait, "wait-approval", false, "the released name of --wait")
-	f.Lookup("wait-approval").Hidden = true
 	f.StringVar(&w.reason, "reason", "", "reason shown to the approvers")
 	f.StringVar(&request, "request", "", "`ID@TIME` of a request that has since been approved")
 	f.BoolVar(&w.dry, "dry-run", false, "only ask the server whether it would sign; nothing is written")

@@ -34,11 +34,11 @@ func TestMLDSAKey(t *testing.T) {
 			continue
 		}
 
-		args := []string{path + c.ending, "--trust", own.RootFile(t), "--offline"}
+		args := []string{path + c.ending, "--offline"}
 		if c.ending != "" {
 			args = append(args, c.flag)
 		}
-		if code, checked := command(t, signclient.VerifyCommand(nil), args...); code != 0 {
+		if code, checked := command(t, signclient.VerifyCommand(named(own.RootFile(t))), args...); code != 0 {
 			t.Errorf("%v: verify exits with %d, want 0:\n%s%s", c, code, said, checked)
 		}
 	}

@@ -115,7 +115,7 @@ func TestServerIsChecked(t *testing.T) {
 		"another file":     {server{signs: own, change: func(s *formats.Statement) { s.Digest[0]++ }}, nil, 7},
 		"no time-stamp":    {server{signs: own}, []string{"--timestamp"}, 7}, // although the server says so
 		"officers decide":  {server{signs: own, state: "pending"}, nil, 5},
-		"officers refused": {server{signs: own, state: "rejected"}, []string{"--wait-approval"}, 1},
+		"officers refused": {server{signs: own, state: "rejected"}, []string{"--wait"}, 1},
 		"unknown format":   {server{signs: own}, []string{"--format", "tar"}, 2},
 		"no option of it":  {server{signs: own}, []string{"--field", "colour=red"}, 1},
 	} {
@@ -160,7 +160,7 @@ func TestServerIsChecked(t *testing.T) {
 			if code, said := command(t, verify(), path, "--offline"); code != 0 || !strings.Contains(said, "Test Signer") {
 				t.Errorf("verify exits with %d, want 0 and the name Test Signer: %s", code, said)
 			}
-			if code, said := command(t, verify(), path, "--offline", "--trust", other.RootFile(t)); code != 7 {
+			if code, said := command(t, signclient.VerifyCommand(named(other.RootFile(t))), path, "--offline"); code != 7 {
 				t.Errorf("verify with another root: %d %s", code, said)
 			}
 		})

@@ -30,7 +30,7 @@ type verifyOptions struct {
 	exclude                                   exclusions
 }
 
-// VerifyCommand is `verify FILE|FOLDER…`, which needs no server. roots names the file of trusted roots that is used without --trust; "":
+// VerifyCommand is `verify FILE|FOLDER…`, which needs no server. roots names the file of trusted roots; "":
 // the roots of the system.
 func VerifyCommand(roots func() (string, error)) *cobra.Command {
 	var v verifyOptions
@@ -49,11 +49,9 @@ func VerifyCommand(roots func() (string, error)) *cobra.Command {
 				return usage("give a FILE or FOLDER; see %s --help", c.CommandPath())
 			}
 
-			if v.trust == "" {
-				var err error
-				if v.trust, err = roots(); err != nil {
-					return err
-				}
+			var err error
+			if v.trust, err = roots(); err != nil {
+				return err
 			}
 
 			paths, expanded := expandPatterns(args)
@@ -69,8 +67,6 @@ func VerifyCommand(roots func() (string, error)) *cobra.Command {
 	f := c.Flags()
 	f.StringVar(&v.sig, "sig", "", "signature file, if the signature is not embedded in FILE")
 	f.StringVar(&v.format, "format", "", "format of the signature; default: detect from FILE or the signature")
-	f.StringVar(&v.trust, "trust", "", "the released name of --roots, which each program adds")
-	f.Lookup("trust").Hidden = true
 	f.StringVar(&v.keyring, "keyring", "", "`FILE` of trusted OpenPGP keys, as gpg exports them")
 	f.StringVar(&v.signer, "signer", "",
 		"PEM `FILE` of the expected signer's certificate and chain, for signatures that carry none (ssh, dsse)")

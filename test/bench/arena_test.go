@@ -101,7 +101,8 @@ func (a *arena) chancery(name string, pg *pgcluster.Cluster, nodes ...*site.Site
 	c.pids = withDatabase(pg, c.pids...)
 	a.enrol(c, "/acme/directory", nodes...)
 	file := filepath.Join(a.b.TempDir(), "token")
-	site.CommandLine{T: a.b, S: nodes[0]}.Run(0, "machine", "new-token", strings.ToLower(rand.Text()), "--role", "registration-officer",
+	site.CommandLine{T: a.b, S: nodes[0]}.Run(0, "service-account", "create", strings.ToLower(rand.Text()),
+		"--role", "registration-officer",
 		"--out", file)
 
 	token := strings.TrimSpace(string(must1(os.ReadFile(file))))

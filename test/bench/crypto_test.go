@@ -109,7 +109,7 @@ func BenchmarkFreshOCSP(b *testing.B) {
 	s := site.New(b)
 	s.Profiled()
 	s.Start()
-	s.Decided("key", "generate", "ocsp-issuing", "--purpose", "ocsp", "--algorithm", "P-256")
+	s.Decided("key", "create", "ocsp-issuing", "--purpose", "ocsp", "--algorithm", "P-256")
 	s.PutInForce(map[string]string{"issuers/issuing": `{"ocsp": {"enabled": true, "key": "ocsp-issuing", "live": 10000}}`})
 	got, err := s.Issue(s.Client(), s.Token(), "www.example.org")
 	if err != nil {

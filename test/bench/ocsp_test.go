@@ -46,7 +46,7 @@ func serveBare(addr string) {
 func BenchmarkOCSP(b *testing.B) {
 	s := site.New(b)
 	s.Start()
-	s.Decided("key", "generate", "ocsp-issuing", "--purpose", "ocsp", "--algorithm", "P-256")
+	s.Decided("key", "create", "ocsp-issuing", "--purpose", "ocsp", "--algorithm", "P-256")
 
 	dir := b.TempDir()
 	if err := os.MkdirAll(dir+"/issuers", 0o755); err != nil {

@@ -53,10 +53,10 @@ func BenchmarkOffload(b *testing.B) {
 		{"RSA-PSS-2048", "rsa:2048", "-sigopt rsa_padding_mode:pss -sigopt rsa_pss_saltlen:digest"},
 	}
 	for i, k := range kinds {
-		s.Decided("key", "generate", fmt.Sprint("web", i), "--purpose", "digest", "--algorithm", k.algorithm)
+		s.Decided("key", "create", fmt.Sprint("web", i), "--purpose", "digest", "--algorithm", k.algorithm)
 	}
 
-	p.Do("chancery machine new-token agent --role signer --out agent.token --dir " + s.Dir)
+	p.Do("chancery service-account create agent --role signer --out agent.token --dir " + s.Dir)
 	p.Serve(fmt.Sprintf("chancery agent --dir %s --token-file agent.token --socket %s/agent.sock --allow %d=web0,web1 --batch web0,web1",
 		s.Dir, p.Dir, os.Getuid()), "Programs find it")
 

@@ -68,7 +68,7 @@ func TestOverloadSparesIntune(t *testing.T) {
 	s := site.NewCounted(t, settings, func(string) string { return "      sessions: 1\n" })
 	s.Start()
 
-	s.Decided("key", "generate", "ra", "--purpose", "envelope", "--algorithm", "RSA-OAEP-2048")
+	s.Decided("key", "create", "ra", "--purpose", "envelope", "--algorithm", "RSA-OAEP-2048")
 	const common = `"protocols": ["scep"], "profile": "managed-device", "names": ["subject:CN=*"],
 		"scep": {"key": "ra", "per_second": 10000}`
 	s.PutInForce(map[string]string{

@@ -27,12 +27,12 @@ func BenchmarkSigning(b *testing.B) {
 	s.Profiled()
 	s.Start()
 	cryptography := bareCryptography(b)
-	s.Decided("key", "generate", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
+	s.Decided("key", "create", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
 
 	client, token := s.Client(), s.Token()
 	for _, algorithm := range []string{"RSA-3072", "P-256"} {
 		key := "bench-" + strings.ToLower(algorithm)
-		s.Decided("key", "generate", key, "--purpose", "document", "--algorithm", algorithm)
+		s.Decided("key", "create", key, "--purpose", "document", "--algorithm", algorithm)
 		bare := cryptography(algorithm)
 		b.Run("digest/"+algorithm, func(b *testing.B) {
 			measureBeside(s, b, bare, func(int) error { return signDigest(s, client, token, key) })
@@ -40,7 +40,7 @@ func BenchmarkSigning(b *testing.B) {
 	}
 
 	bare := cryptography("P-256")
-	s.Decided("key", "generate", "tls", "--purpose", "digest", "--algorithm", "P-256")
+	s.Decided("key", "create", "tls", "--purpose", "digest", "--algorithm", "P-256")
 
 	b.Run("batched/P-256", func(b *testing.B) {
 		measureBeside(s, b, bare, func(int) error {

@@ -45,7 +45,7 @@ func BenchmarkSignReleaseWitnessed(b *testing.B) {
 	witness.Trust(logKeys...)
 
 	for _, key := range []string{"ordinary", "witnessed"} {
-		s.Decided("key", "generate", key, "--purpose", "code", "--algorithm", "RSA-3072")
+		s.Decided("key", "create", key, "--purpose", "code", "--algorithm", "RSA-3072")
 	}
 	s.ApproveSigningLimits()
 	s.AwaitCosignedProof("", "one.example")

@@ -118,8 +118,8 @@ func (o *oldCA) adoptKey(s *site.Site) {
 	}
 
 	key := []string{
-		"key", "adopt", "corp", "--member", "alpha", "--cka-id", "c0ffee", "--purpose", "issuer", "--algorithm", "P-256",
-		"--certificate", o.in("ca.pem"),
+		"key", "adopt", "corp", "--hsm", "alpha", "--cka-id", "c0ffee", "--purpose", "issuer", "--algorithm", "P-256",
+		"--cert", o.in("ca.pem"),
 	}
 	var report struct{ Weak []string }
 	if err := json.Unmarshal([]byte(cli.Run(0, append(key, "--dry-run")...)), &report); err != nil {
@@ -192,7 +192,7 @@ func (o *oldCA) found(cli site.CommandLine, s *site.Site, good, gone, late strin
 		"POST", "/api/v1/certificates", map[string]string{"csr": string(csr), "profile": "tls-server"}, &fresh); err != nil {
 		t.Fatal(err)
 	}
-	if out := cli.Run(0, "cert", "revoke", "--of-key", shared, "--reason", "keyCompromise"); !strings.Contains(out, "2 revoked") {
+	if out := cli.Run(0, "cert", "revoke", "--of-key", shared, "--cause", "keyCompromise"); !strings.Contains(out, "2 revoked") {
 		t.Errorf("revoked by key: %s", out)
 	}
 	for _, serial := range []string{fresh.Serial, serialIn(t, shared)} {
@@ -285,7 +285,7 @@ func TestAdoptCA(whole *testing.T) {
 			expect.Contains(t, "the import: output", cli.Run(0, bringAll...),
 				"3 records imported: 0 revocations are new, 1 were known")
 		}
-		cli.Run(0, "cert", "revoke", serialIn(t, late), "--reason", "keyCompromise")
+		cli.Run(0, "cert", "revoke", serialIn(t, late), "--cause", "keyCompromise")
 		await.Until(t, "the late certificate is on the CRL", func() bool { return site.Revokes(crl(), serialIn(t, late)) })
 		verifies(good, true)
 		verifies(late, false)
@@ -340,7 +340,7 @@ func TestAdoptCA(whole *testing.T) {
 	var root *oldCA
 	t.Step("an issuer is imported below an outside root", func() {
 		root = newOldCA(t, "Outer Root")
-		cli.Approve(nil, "key", "generate", "inner", "--purpose", "issuer", "--subject", "O=Corp,CN=Inner CA")
+		cli.Approve(nil, "key", "create", "inner", "--purpose", "issuer", "--subject", "O=Corp,CN=Inner CA")
 		cli.Run(0, "ca", "csr", "inner", "--out", root.in("inner.csr"))
 		root.ca("-in", root.in("inner.csr"), "-extensions", "below", "-notext", "-out", root.in("inner.pem"))
 		if out := cli.Run(1, "ca", "import", "inner", "--cert", root.in("inner.pem")); !strings.Contains(out, "does not end with a root") {
@@ -465,7 +465,7 @@ func TestBootstrap(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "root.pem")
 	for _, base := range []string{"http://" + s.HTTP, "https://" + s.HTTPS} {
-		program.Must(t, nil, program.Chancery, "bootstrap", "--url", base, "--fingerprint", fingerprint, "--out", file)
+		program.Must(t, nil, program.Chancery, "bootstrap", "--server", base, "--fingerprint", fingerprint, "--out", file)
 		if b, err := os.ReadFile(file); err != nil || string(b) != s.Read("root.pem") {
 			t.Errorf("the root by %s = %v, want root.pem:\n%s", base, err, b)
 		}
@@ -474,7 +474,7 @@ func TestBootstrap(t *testing.T) {
 	if fingerprint[:2] == "00" {
 		wrong = "01" + fingerprint[2:]
 	}
-	if out, code := program.Run(t, nil, program.Chancery, "bootstrap", "--url", "http://"+s.HTTP, "--fingerprint", wrong,
+	if out, code := program.Run(t, nil, program.Chancery, "bootstrap", "--server", "http://"+s.HTTP, "--fingerprint", wrong,
 		"--install", "--store", dir); code != 7 {
 		t.Errorf("another fingerprint: exit code %d\n%s", code, out)
 	}
@@ -482,7 +482,7 @@ func TestBootstrap(t *testing.T) {
 	if installed() != 0 {
 		t.Error("a root with another fingerprint was installed")
 	}
-	program.Must(t, nil, program.Chancery, "bootstrap", "--url", "http://"+s.HTTP, "--fingerprint", fingerprint, "--install", "--store",
+	program.Must(t, nil, program.Chancery, "bootstrap", "--server", "http://"+s.HTTP, "--fingerprint", fingerprint, "--install", "--store",
 		dir)
 	if installed() != 1 {
 		t.Error("the root is not in the store")
@@ -506,7 +506,7 @@ func TestBootstrap(t *testing.T) {
 		mount -t tmpfs none /usr/local/share/ca-certificates
 		mount -t tmpfs none /etc/ca-certificates/update.d
 		if curl -sS "$URL/healthz"; then echo "trusted before"; exit 1; fi
-		"$CHANCERY" bootstrap --url "$URL" --fingerprint "$FINGERPRINT" --install
+		"$CHANCERY" bootstrap --server "$URL" --fingerprint "$FINGERPRINT" --install
 		curl -sSf "$URL/healthz"
 		"$CHANCERY" bootstrap --fingerprint "$FINGERPRINT" --uninstall
 		if curl -sS "$URL/healthz"; then echo "trusted afterwards"; exit 1; fi`)

@@ -34,7 +34,7 @@ func TestApprove(whole *testing.T) {
 		return out
 	}
 	key := func(officer string) []string {
-		return []string{"--officer", officer, "--key", filepath.Join(s.Dir, "officers", officer+".pem")}
+		return []string{"--officer", officer, "--officer-key", filepath.Join(s.Dir, "officers", officer+".pem")}
 	}
 	usable := func(name string) bool {
 		keys, err := s.Database().Cluster().Keys(t.Context())
@@ -52,7 +52,7 @@ func TestApprove(whole *testing.T) {
 	}
 	propose := func(name string) (id string) {
 		t.Helper()
-		out, _, _ := strings.Cut(cli(5, "key", "generate", name, "--purpose", "document", "--algorithm", "P-256"), " ")
+		out, _, _ := strings.Cut(cli(5, "key", "create", name, "--purpose", "document", "--algorithm", "P-256"), " ")
 		return out
 	}
 
@@ -72,7 +72,7 @@ func TestApprove(whole *testing.T) {
 		cli(0, append([]string{"approve", "sign", id}, key("officer-1")...)...)
 		cli(4, append([]string{"approve", "sign", id}, key("officer-1")...)...) // the same person
 		second := filepath.Join(s.Dir, "officers", "officer-1.pem")
-		cli(4, "approve", "sign", id, "--officer", "officer-2", "--key", second) // under a second name
+		cli(4, "approve", "sign", id, "--officer", "officer-2", "--officer-key", second) // under a second name
 		if usable("contracts") {
 			t.Fatal("one officer sufficed")
 		}
@@ -117,7 +117,7 @@ func TestApprove(whole *testing.T) {
 	t.Step("spent, rejected and cancelled requests are over", func() {
 		// What was spent cannot be used again; the name is taken; a rejection by one of two ends it.
 		cli(1, append([]string{"approve", "sign", id}, key("officer-2")...)...)
-		cli(1, "key", "generate", "contracts")
+		cli(1, "key", "create", "contracts")
 		other := propose("other")
 		cli(0, append([]string{"approve", "reject", other, "--reason", "use the old key"}, key("officer-2")...)...)
 		if out := cli(0, "approve", "show", other); !strings.Contains(out, ", rejected") ||
@@ -135,10 +135,10 @@ func TestApprove(whole *testing.T) {
 
 	t.Step("requests that cannot succeed are refused", func() {
 		// An officer who asks cannot approve, and without that vote two are not possible here.
-		if out := cli(4, append([]string{"key", "generate", "own"}, key("officer-1")...)...); !strings.Contains(out, "not possible") {
+		if out := cli(4, append([]string{"key", "create", "own"}, key("officer-1")...)...); !strings.Contains(out, "not possible") {
 			t.Errorf("an officer asks:\n%s", out)
 		}
-		cli(2, "key", "generate", "x", "--purpose", "issuer")
+		cli(2, "key", "create", "x", "--purpose", "issuer")
 		cli(2, "approve", "sign", third)
 		cli(1, "approve", "show", "0000000000000000")
 	})
@@ -180,7 +180,7 @@ func TestApprove(whole *testing.T) {
 	t.Step("a waiting command learns the result", func() {
 		waiting := make(chan string)
 		go func() {
-			out, _ := exec.Command(program.Chancery, append([]string{"key", "generate", "awaited", "--wait"}, at...)...).Output()
+			out, _ := exec.Command(program.Chancery, append([]string{"key", "create", "awaited", "--wait"}, at...)...).Output()
 			waiting <- string(out)
 		}()
 

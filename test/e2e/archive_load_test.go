@@ -233,12 +233,12 @@ func TestArchiveWithTwoNodesAndARecovery(t *testing.T) {
 
 	cluster.Restore(a.DatabaseURL, dump)
 	request := filepath.Join(t.TempDir(), "request.json")
-	a.local(0, "audit", "recover", "--request", request, "--reason", "an old backup")
+	a.local(0, "recover", "audit-log-only", "--request", request, "--reason", "an old backup")
 	for _, name := range []string{"officer-1", "officer-2"} {
 		officer := site.CommandLine{T: t, S: a.Site}.Officer(name)
 		program.Must(t, nil, program.Chancery, append([]string{"approve", "sign", "--file", request}, officer...)...)
 	}
-	a.local(0, "audit", "recover", "--warrant", request)
+	a.local(0, "recover", "audit-log-only", "--warrant", request)
 	a.Start()
 	a.AwaitRevoked(lost.Serial)
 	a.archiveAll(a.app())

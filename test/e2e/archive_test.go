@@ -188,7 +188,7 @@ func archiveStory(whole *testing.T, database string) {
 	sealedFile := a.TempFile("sealed", base64.StdEncoding.EncodeToString(sealed))
 	why := a.local(0, "audit", "why", ordered)
 	withoutProof := func(text string) string { before, _, _ := strings.Cut(text, "\nproof "); return before }
-	trace := a.Command(0, "encryption", "trace", sealedFile)
+	trace := a.Command(0, "audit", "list", "--ciphertext", sealedFile)
 	cancelled := a.Asked("people", "quorum", "--cli-votes", "1")
 	a.Command(0, "approve", "cancel", cancelled)
 
@@ -238,7 +238,7 @@ func archiveStory(whole *testing.T, database string) {
 			}
 		}
 
-		if got := a.Command(0, "encryption", "trace", sealedFile); got != trace || !strings.Contains(got, "jane-canary") {
+		if got := a.Command(0, "audit", "list", "--ciphertext", sealedFile); got != trace || !strings.Contains(got, "jane-canary") {
 			t.Errorf("the trace:\n%s\nbefore:\n%s", got, trace)
 		}
 
@@ -247,7 +247,7 @@ func archiveStory(whole *testing.T, database string) {
 		}
 
 		a.proves("/api/v1/certificates/"+serial+"/proof.json", ordered)
-		if out := a.Command(1, "cert", "revoke", serial, "--reason", "superseded"); !strings.Contains(out, "archive") {
+		if out := a.Command(1, "cert", "revoke", serial, "--cause", "superseded"); !strings.Contains(out, "archive") {
 			t.Errorf("revoking it: %s", out)
 		}
 
@@ -319,7 +319,7 @@ func archiveStory(whole *testing.T, database string) {
 		db.Close()
 		a.Command(0, "audit", "erase", "--value", "jane-canary", "--reason", "asked")
 		a.archiveAll(app)
-		if got := a.Command(0, "encryption", "trace", sealedFile); strings.Contains(got, "jane-canary") {
+		if got := a.Command(0, "audit", "list", "--ciphertext", sealedFile); strings.Contains(got, "jane-canary") {
 			t.Errorf("the trace after the erasure:\n%s", got)
 		}
 		if got := a.local(0, "audit", "why", ordered); withoutProof(got) != withoutProof(why) {

@@ -81,17 +81,17 @@ func TestBackupAndRestore(whole *testing.T) {
 	t.Step("a manifest is made and the site is lost", func() {
 		cli.Run(1, "hsm", "backup", "nowhere", "--designate")
 		cli.Run(1, "hsm", "backup", "far", "--out", out)
-		designated := cli.Run(5, "hsm", "backup", "far", "--designate", "--lifetime", "1h")
+		designated := cli.Run(5, "hsm", "backup", "far", "--designate", "--request-expires", "1h")
 		cli.Run(0, "approve", "cancel", regexp.MustCompile(`(?m)^(\S+) waits for `).FindStringSubmatch(designated)[1])
 		cli.Approve(nil, "hsm", "backup", "far", "--designate")
 		if result := cli.Approve(nil, "hsm", "backup", "far"); !strings.Contains(result, "issuing") ||
 			!strings.Contains(result, "document") {
 			t.Fatalf("the backup must have the keys issuing and document: %s", result)
 		}
-		cli.Approve(nil, "key", "generate", "late", "--purpose", "document", "--algorithm", "RSA-3072") // wrapped at generation
+		cli.Approve(nil, "key", "create", "late", "--purpose", "document", "--algorithm", "RSA-3072") // wrapped at generation
 		cli.Run(0, "key", "disable", "late", "--reason", "not now")
 		// A third officer joins: the new ledger begins with a roster that followed leaf 0's.
-		cli.Approve(nil, "officer", "add", "officer-3", "--public", newOfficer(s, "officer-3"), "--role", "crypto-officer")
+		cli.Approve(nil, "people", "add", "officer-3", "--public-key", newOfficer(s, "officer-3"), "--role", "crypto-officer")
 		kept, err = s.Issue(client, adminToken, "kept.example")
 		if err != nil {
 			t.Fatal(err)
@@ -175,8 +175,8 @@ func TestBackupAndRestore(whole *testing.T) {
 	t.Step("a rehearsal reports, and refuses changed manifests", func() {
 		report := filepath.Join(out, "report.json")
 		id = []string{"--ledger", before.Ledger}
-		bare(2, "hsm", "rehearse", "--manifest", manifest, "--config", config)
-		bare(0, append([]string{"hsm", "rehearse", "--manifest", manifest, "--config", config, "--out", report}, id...)...)
+		bare(2, "backup", "verify", "--manifest", manifest, "--config", config)
+		bare(0, append([]string{"backup", "verify", "--manifest", manifest, "--config", config, "--out", report}, id...)...)
 		var r struct {
 			OK   bool
 			Keys []struct {
@@ -188,7 +188,7 @@ func TestBackupAndRestore(whole *testing.T) {
 		if err != nil || json.Unmarshal(b, &r) != nil || !r.OK || len(r.Keys) != 5 {
 			t.Errorf("reading the report = %v, want it OK, with 5 keys:\n%s", err, b)
 		}
-		if text := bare(0, append([]string{"hsm", "rehearse", "--manifest", manifest, "--config", config},
+		if text := bare(0, append([]string{"backup", "verify", "--manifest", manifest, "--config", config},
 			id...)...); !strings.Contains(text,
 			"can be fully restored") {
 			t.Errorf("the rehearsal must say that it can be fully restored:\n%s", text)
@@ -231,15 +231,15 @@ func TestBackupAndRestore(whole *testing.T) {
 	t.Step("a restore needs both officers", func() {
 		request := filepath.Join(out, "request.json")
 		adminFile := filepath.Join(n.Dir, "admin.token")
-		bare(0, append([]string{"hsm", "restore", "--manifest", manifest, "--request", request}, id...)...)
+		bare(0, append([]string{"recover", "from-manifest", "--manifest", manifest, "--request", request}, id...)...)
 		restore = append([]string{
-			"hsm", "restore", "--manifest", manifest, "--config", config, "--warrant", request, "--admin-token", adminFile,
+			"recover", "from-manifest", "--manifest", manifest, "--config", config, "--warrant", request, "--admin-token", adminFile,
 		}, id...)
 		bare(4, restore...)
 
 		sign := func(want int, name string) {
 			t.Helper()
-			bare(want, "approve", "sign", "--file", request, "--officer", name, "--key", filepath.Join(officers, name+".pem"))
+			bare(want, "approve", "sign", "--file", request, "--officer", name, "--officer-key", filepath.Join(officers, name+".pem"))
 		}
 		sign(0, "officer-1")
 		sign(4, "officer-1")
@@ -422,7 +422,7 @@ func TestBackupAndRestore(whole *testing.T) {
 	var ncli site.CommandLine
 	t.Step("restored keys sign, and a disabled one stays disabled", func() {
 		ncli = site.CommandLine{T: t, S: n}
-		leftovers(t, ncli.Run(7, "hsm", "verify"))
+		leftovers(t, ncli.Run(7, "hsm", "check"))
 		doc := filepath.Join(out, "contract.txt")
 		if err := os.WriteFile(doc, []byte("a contract"), 0o600); err != nil {
 			t.Fatal(err)
@@ -451,7 +451,7 @@ func TestBackupAndRestore(whole *testing.T) {
 		}
 
 		ncli.Approve(nil, "hsm", "add", "near")
-		leftovers(t, ncli.Run(7, "hsm", "verify"))
+		leftovers(t, ncli.Run(7, "hsm", "check"))
 		if rep := n.AuditVerify(); rep.Origin == before.Origin || rep.Revocations != 3 || rep.Succeeds != before.Ledger {
 			t.Errorf("audit of the new ledger: %+v", rep)
 		}
@@ -514,7 +514,7 @@ func TestBackupAndRestore(whole *testing.T) {
 			t.Fatal(err)
 		}
 
-		startWithCopies(t, s, append([]string{"hsm", "rehearse", "--config", config}, id...))
+		startWithCopies(t, s, append([]string{"backup", "verify", "--config", config}, id...))
 		client, adminToken = s.Client(), s.Token()
 		retirement := s.Asked("hsm", "retire", "--reason", "restored elsewhere")
 		s.Approve(retirement)

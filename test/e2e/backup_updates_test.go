@@ -85,7 +85,7 @@ func TestP12RecoveryCombinesDamagedBackups(whole *testing.T) {
 			return len(b.FindingsOf("database-rows")) > 0
 		})
 		expect.Contains(t, "backup", b.Command(1, "backup"), "cannot be restored without an older one")
-		expect.Contains(t, "a rehearsal", b.recoverOn(b.KMS, 7, "--key", b.key, "--rehearse"), "is damaged")
+		expect.Contains(t, "a rehearsal", b.verify(7), "is damaged")
 	})
 
 	t.Step("a repair takes the row from the older backup's updates", func() {

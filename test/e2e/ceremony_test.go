@@ -66,7 +66,7 @@ func TestCeremony(whole *testing.T) {
 	})
 
 	t.Step("the transcript verifies, and a changed one does not", func() {
-		text := program.Must(t, nil, program.Chancery, "ceremony", "verify", "--any-ledger", out)
+		text := program.Must(t, nil, program.Chancery, "audit", "verify", "--any-ledger", "--transcript", out)
 		if strings.Count(text, "signed by     officer-2") != 6 || !strings.Contains(text, "Lab Root") {
 			t.Errorf("the transcript must name Lab Root, and have 6 signatures of officer-2:\n%s", text)
 		}
@@ -87,7 +87,7 @@ func TestCeremony(whole *testing.T) {
 			if strings.Contains(string(b), change[0]) == false {
 				t.Errorf("%s is not in the transcript", what)
 			}
-			if text, code := program.Run(t, nil, program.Chancery, "ceremony", "verify", "--any-ledger", bad); code != 7 {
+			if text, code := program.Run(t, nil, program.Chancery, "audit", "verify", "--any-ledger", "--transcript", bad); code != 7 {
 				t.Errorf("a transcript with %s changed: exit code %d\n%s", what, code, text)
 			}
 		}
@@ -197,7 +197,7 @@ func TestAttack_CFG_07_CrashDuringRootCeremony(t *testing.T) {
 		id := s.Waiting("ceremony", "run", file)
 		for _, officer := range []string{"officer-1", "officer-2"} { // the second signature begins the act, in which the server ends
 			program.Run(t, nil, program.Chancery, "approve", "sign", id, "--officer", officer,
-				"--key", filepath.Join(s.Dir, "officers", officer+".pem"), "--dir", s.Dir)
+				"--officer-key", filepath.Join(s.Dir, "officers", officer+".pem"), "--dir", s.Dir)
 		}
 
 		s.Ended()

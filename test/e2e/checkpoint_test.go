@@ -111,7 +111,7 @@ func TestCheckpointOfEveryMember(whole *testing.T) {
 			}
 		}
 
-		cli.Approve(nil, "key", "generate", "contracts", "--purpose", "document", "--algorithm", "P-256")
+		cli.Approve(nil, "key", "create", "contracts", "--purpose", "document", "--algorithm", "P-256")
 		goOn()
 	})
 
@@ -196,12 +196,12 @@ func TestCheckpointOfEveryMember(whole *testing.T) {
 
 	t.Step("officers add a checkpoint key", func() {
 		// The officers may generate one more, on one member and on no other.
-		more := []string{"key", "generate", "notary", "--purpose", "checkpoint", "--algorithm", "Ed25519"}
+		more := []string{"key", "create", "notary", "--purpose", "checkpoint", "--algorithm", "Ed25519"}
 		if out := cli.Run(2, more...); !strings.Contains(out, "never leaves its HSM") {
 			t.Errorf("a checkpoint key for all members:\n%s", out)
 		}
 
-		cli.Approve(nil, append(more, "--members", "alpha")...)
+		cli.Approve(nil, append(more, "--hsm", "alpha")...)
 		issue()
 		w.checkpoint("checkpoint-alpha", "checkpoint-beta", "notary")
 

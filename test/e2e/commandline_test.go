@@ -33,7 +33,7 @@ func TestEverydayCommands(whole *testing.T) {
 	}
 
 	t.Step("the hint of a request approves it as pasted", func() {
-		hint := s.Command(5, "key", "generate", "notes")
+		hint := s.Command(5, "key", "create", "notes")
 		matches(`without --purpose, this has asked for a key that signs documents \(P-256\)`, hint)
 		matches(`\n.*key notes +pending .* admin token +\w{16}\n`, s.Command(0, "approve", "list"))
 		out := ""
@@ -43,9 +43,9 @@ func TestEverydayCommands(whole *testing.T) {
 		matches("2 of 2 approvals", out)
 	})
 	t.Step("roles have new words, and are stored as released", func() {
-		s.Command(0, "service-account", "new-token", "shop", "--role", "encrypt,key=orders", "--role", "opener")
+		s.Command(0, "service-account", "create", "shop", "--role", "encrypt,key=orders", "--role", "opener")
 		matches(`\n\w{16} +shop +token +active .* encrypt,key=orders decrypt\n`, s.Command(0, "service-account", "list"))
-		matches(`"sealer,key=orders"`, s.Command(0, "machine", "list", "--json"))
+		matches(`"sealer,key=orders"`, s.Command(0, "service-account", "list", "--json"))
 	})
 	t.Step("what ends soon comes first", func() {
 		for _, one := range [][2]string{{"soon", "short-lived"}, {"late", "tls-server"}} {
@@ -75,7 +75,8 @@ func TestEverydayCommands(whole *testing.T) {
 			onTerminal("approve show "+id))
 		matches(`\nRevoke the CA issuing +pending`, onTerminal("approve list"))
 
-		matches(`^admin token wants to revoke (.|\n)*\nrequest +`+id+`(.|\n)*\nfingerprint [0-9a-f ]+\n$`, s.Command(0, "approve", "show", id))
+		matches(`^admin token wants to revoke (.|\n)*\nrequest +`+id+`(.|\n)*\nfingerprint [0-9a-f ]+\n$`,
+			s.Command(0, "approve", "show", id))
 		if out := s.Command(0, "approve", "show", id, "--json"); strings.Contains(out, `"brief"`) {
 			t.Errorf("approve show --json has more than its released members:\n%s", out)
 		}
@@ -105,11 +106,16 @@ func TestEverydayCommands(whole *testing.T) {
 		matches(`there is no order for web1.team.corp`, s.Command(1, "acme", "order", "show", "web1.team.corp"))
 	})
 	t.Step("what is created can be listed and shown by its name", func() {
-		s.Decided("profile", "create", "week", "--from", "tls-server", "--validity", "7d")
-		matches(`\nweek +1 +7d .*RSA-2048.* Based on tls-server\n`, s.Command(0, "profile", "list"))
+		week := `{"description": "One week", "keys": ["P-256", "RSA-2048"], "validity": "7d", "key_usage": ["digitalSignature"],
+			"ext_key_usage": ["serverAuth"], "names": {"kinds": ["dns"]}, "requesters": ["acme:*"]}`
+		file := s.TempFile("week.json", week)
+		matches(`profile week version 1 is draft`, s.Command(0, "policy", "edit", "profile", "week", "--file", file, "--draft"))
+		s.Decided("policy", "edit", "profile", "week", "--file", file)
+		matches(`\nweek +\d +7d .*RSA-2048.* One week\n`, s.Command(0, "profile", "list"))
 		matches(`there is no profile "wek".*\(did you mean week\?\)`, s.Command(1, "profile", "show", "wek"))
 
-		s.Decided("acme", "provisioner", "create", "lab", "--permit", "lab.example", "--profile", "week", "--external-account")
+		lab := `{"names": {"permit": ["lab.example"]}, "profile": "week", "external_account_required": true}`
+		s.Decided("policy", "edit", "provisioner", "lab", "--file", s.TempFile("lab.json", lab))
 		matches(`\nlab +week +lab.example +need a key +/acme/lab/directory\ndefault `, s.Command(0, "acme", "provisioner", "list"))
 		matches(`"external_account_required": true`, s.Command(0, "acme", "provisioner", "show", "lab"))
 		matches(`^\{`, s.Command(0, "acme", "provisioner", "show", "default"))
@@ -118,13 +124,13 @@ func TestEverydayCommands(whole *testing.T) {
 		s.Command(0, "acme", "eab", "revoke", "web team")
 		matches(`\nstate +revoked\n`, s.Command(0, "acme", "eab", "show", "web team"))
 
-		s.Command(0, "people", "create", "carla", "--role", "signer")
+		s.Command(0, "people", "invite", "carla", "--role", "signer")
 		matches(`: withdrawn`, s.Command(0, "people", "withdraw", "carla"))
 		matches(`\nvotes +yes\n`, s.Command(0, "people", "show", "officer-1"))
 		matches(`\nroles +encrypt,key=orders decrypt\n`, s.Command(0, "service-account", "show", "shop"))
 	})
 	t.Step("devices and SSH hosts are found by their names", func() {
-		s.Decided("enrol", "create", "network", "--names", "net.example", "--protocols", "est")
+		s.Decided("connect", "network", "--for", "devices", "--domains", "net.example")
 		matches(`\nEST URL +https://`, s.Command(0, "enrol", "show", "network"))
 		s.Command(0, "enrol", "invite", "sw1.net.example")
 		matches(`^\w{16}: revoked`, s.Command(0, "enrol", "revoke", "sw1.net.example"))
@@ -132,7 +138,7 @@ func TestEverydayCommands(whole *testing.T) {
 	})
 	t.Step("a change is shown as fields, before and after", func() {
 		longer := strings.Replace(s.Command(0, "profile", "show", "week"), `"7d"`, `"14d"`, 1)
-		id := s.Asked("profile", "activate", "week", "-f", s.TempFile("week.json", longer))
+		id := s.Asked("policy", "edit", "profile", "week", "-f", s.TempFile("week.json", longer))
 		matches(`in force:\r\n  validity  7d → 14d\r\n\r\n`, onTerminal("approve show "+id))
 		matches(`in force:\n  validity  7d → 14d\n\n`, s.Command(0, "approve", "show", id))
 		matches(`1 of 2 approvals`, s.Command(0, "approve", id, "--officer", "officer-1"))
@@ -141,7 +147,7 @@ func TestEverydayCommands(whole *testing.T) {
 		matches(`approval rules:\r\n  approvals by CLI key  0 → 1\r\n`, onTerminal("approve show "+id))
 		matches(`\n  approvals by CLI key  0 → 1\n`, s.Command(0, "approve", "show", id))
 
-		matches(`^You have asked to .*encryption key orders`, onTerminal("encryption create orders"))
+		matches(`^You have asked to .*encryption key orders`, onTerminal("key create orders --purpose encryption"))
 	})
 	t.Step("errors name commands", func() {
 		matches("key notes is already enabled", s.Command(1, "key", "enable", "notes", "--reason", "twice"))

@@ -69,7 +69,7 @@ func TestCompromise(whole *testing.T) {
 		s.OwnGenesis = true // verify fetches the CRL that the issuer's certificate names
 		s.Start()
 		for name, purpose := range map[string]string{"release": "code", "tsa": "timestamp", "ocsp-issuing": "ocsp"} {
-			s.Decided("key", "generate", name, "--purpose", purpose, "--algorithm", "P-256")
+			s.Decided("key", "create", name, "--purpose", purpose, "--algorithm", "P-256")
 		}
 		s.PutInForce(map[string]string{"issuers/issuing": `{"ocsp": {"enabled": true, "key": "ocsp-issuing"}}`})
 
@@ -180,7 +180,7 @@ func TestCompromiseAfterRotation(t *testing.T) {
 	s.OwnGenesis = true // verify fetches the CRL that the issuer's certificate names
 	s.Start()
 	for name, purpose := range map[string]string{"rec": "code", "tsa": "timestamp"} {
-		s.Decided("key", "generate", name, "--purpose", purpose, "--algorithm", "P-256")
+		s.Decided("key", "create", name, "--purpose", purpose, "--algorithm", "P-256")
 	}
 
 	sign := func(name string) (path, printed string) {

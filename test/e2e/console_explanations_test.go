@@ -43,7 +43,7 @@ func explained(t *testing.T, s *site.Site, b *site.Browser) {
 	}
 
 	line := site.CommandLine{T: t, S: s}
-	invalid := line.Run(0, "acme", "order", "list", "--status", "invalid")
+	invalid := line.Run(0, "acme", "order", "list", "--state", "invalid")
 	expect.Contains(t, "acme order list: output", invalid, path.Base(o.URI))
 	expect.Contains(t, "acme order list: output", invalid, "why.localhost")
 

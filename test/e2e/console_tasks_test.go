@@ -69,7 +69,7 @@ func fleetByOfficers(t *testing.T, s *site.Site, b *site.Browser, base string) {
 		t.Errorf("a mistyped search:\n%s", out)
 	}
 
-	waits, _, _ := strings.Cut(line.Run(5, "cert", "revoke", "--search", "chart", "--reason", "superseded"), "\n")
+	waits, _, _ := strings.Cut(line.Run(5, "cert", "revoke", "--search", "chart", "--cause", "superseded"), "\n")
 	b.Do(browse.Open(base+"approvals/"+waits), browse.Shown(".words"))
 	if words := b.Text(".words"); !strings.Contains(words, "chart5.example.lab") {
 		t.Errorf("the request in words: %s", words)

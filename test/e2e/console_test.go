@@ -93,11 +93,11 @@ func TestQuorumInBrowsers(t *testing.T) {
 	alice, bob := site.NewBrowser(t), site.NewBrowser(t)
 	for name, b := range map[string]*site.Browser{"alice": alice, "bob": bob} {
 		b.Authenticator(webauthn.AuthenticatorTransportInternal)
-		b.Admitted(line, site.LinkIn(t, line.Run(0, "officer", "invite", name, "--role", "crypto-officer")))
+		b.Admitted(line, site.LinkIn(t, line.Run(0, "people", "invite", name, "--role", "crypto-officer")))
 		b.SignIn(base)
 	}
 	// officer-2 leaves: three are left, of whom two must approve.
-	id, _, _ := strings.Cut(line.Run(5, "officer", "remove", "officer-2"), " ")
+	id, _, _ := strings.Cut(line.Run(5, "people", "remove", "officer-2"), " ")
 	for _, name := range []string{"officer-1", "officer-2"} {
 		line.Run(0, append([]string{"approve", "sign", id}, line.Officer(name)...)...)
 	}
@@ -133,10 +133,10 @@ func TestQuorumInBrowsers(t *testing.T) {
 	expect.Equal(t, "the ledger: Grants", s.AuditVerify().Grants, 4)
 
 	// bob approves one more, then leaves: his session ends, and his vote is void.
-	waits, _, _ := strings.Cut(line.Run(5, "key", "generate", "waits"), " ")
+	waits, _, _ := strings.Cut(line.Run(5, "key", "create", "waits"), " ")
 	bob.Do(browse.Open(base+"approvals/"+waits), browse.Click("#approve"),
 		browse.Shown(`#vote-rows[data-votes="1"]`))
-	leave, _, _ := strings.Cut(line.Run(5, "officer", "remove", "bob"), " ")
+	leave, _, _ := strings.Cut(line.Run(5, "people", "remove", "bob"), " ")
 	alice.Do(browse.Open(base+"approvals/"+leave), browse.Click("#approve"),
 		browse.Shown(`#vote-rows[data-votes="1"]`))
 	line.Run(0, append([]string{"approve", "sign", leave}, line.Officer("officer-1")...)...)

@@ -30,7 +30,7 @@ func auditCommand(t *testing.T, s *site.Site, want int, args ...string) string {
 // newIssuingAccount returns the token of a service account that may request certificates.
 func newIssuingAccount(t *testing.T, s *site.Site) string {
 	file := filepath.Join(t.TempDir(), "token")
-	s.Command(0, "service-account", "new-token", "shop", "--role", "registration-officer", "--out", file)
+	s.Command(0, "service-account", "create", "shop", "--role", "registration-officer", "--out", file)
 	return strings.TrimSpace(s.ReadFile(file))
 }
 
@@ -80,7 +80,7 @@ func TestP14RepairTakesLostRowsFromABackup(t *testing.T) {
 	lost, err := s.Issue(s.Client(), s.Token(), "lost.localhost")
 	expect.ErrorIs(t, "Issue", err, nil)
 	s.Command(0, "backup")
-	s.Command(0, "cert", "revoke", lost.Serial, "--reason", "keyCompromise")
+	s.Command(0, "cert", "revoke", lost.Serial, "--cause", "keyCompromise")
 	expectIssues(t, "after the backup", s, s.Token())
 	s.Stop()
 
@@ -112,7 +112,7 @@ func TestP14DamagedInventoryStopsRevocationBySearch(t *testing.T) {
 
 	s.SQL("UPDATE inventory SET requester = 'nobody'")
 	trace := []string{"trace", "machine:shop", "--revoke", "--yes", "--reason", "a leak"}
-	for _, args := range [][]string{trace, {"cert", "revoke", "--search", "leaked", "--yes", "--reason", "superseded"}} {
+	for _, args := range [][]string{trace, {"cert", "revoke", "--search", "leaked", "--yes", "--cause", "superseded"}} {
 		out, _ := s.Try(args...)
 		expect.Contains(t, args[0], out, "the search could miss certificates")
 	}
@@ -134,7 +134,7 @@ func TestP14CRLsContinueWhileRowsAreDamaged(t *testing.T) {
 	s.Start()
 	revoked, err := s.Issue(s.Client(), s.Token(), "lost.localhost")
 	expect.ErrorIs(t, "Issue", err, nil)
-	s.Command(0, "cert", "revoke", revoked.Serial, "--reason", "keyCompromise")
+	s.Command(0, "cert", "revoke", revoked.Serial, "--cause", "keyCompromise")
 	s.AwaitRevoked(revoked.Serial)
 
 	s.SQL("DELETE FROM certificate WHERE names LIKE '%lost.localhost%'; DELETE FROM revocation")
@@ -183,7 +183,7 @@ func TestP14AdoptionTakesAnOldCRL(t *testing.T) {
 	s.SQL("CREATE TABLE dumped AS SELECT * FROM crl")
 	issued, err := s.Issue(s.Client(), s.Token(), "shop.localhost")
 	expect.ErrorIs(t, "Issue", err, nil)
-	s.Command(0, "cert", "revoke", issued.Serial, "--reason", "superseded")
+	s.Command(0, "cert", "revoke", issued.Serial, "--cause", "superseded")
 	s.AwaitRevoked(issued.Serial)
 	s.Stop()
 
@@ -392,7 +392,7 @@ func TestP14RehearsalNamesDamagedTables(t *testing.T) {
 	s.SQL("DELETE FROM machine")
 	s.Command(0, "backup")
 
-	out, code := program.Run(t, nil, program.Chancery, "recover", folder, "--ledger", ledger, "--key", key, "--rehearse")
+	out, code := program.Run(t, nil, program.Chancery, "backup", "verify", folder, "--ledger", ledger, "--key", key)
 	expect.Contains(t, "the rehearsal", out, ": machine. A recovery repairs only")
 	expect.Equal(t, "its exit code", code, 7)
 }

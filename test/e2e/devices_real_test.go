@@ -84,7 +84,7 @@ func TestDevices_AsTheyReallyAsk(whole *testing.T) {
 
 			f.refused("is used")(thief.enrol(protocol, "own", password, nil, device.Named(ownHost)))
 			f.refused("is used")(f.enrol(protocol, "default", password, nil, device.Named(ownHost)))
-			f.Command(0, "cert", "revoke", hexSerial(first), "--reason", "superseded")
+			f.Command(0, "cert", "revoke", hexSerial(first), "--cause", "superseded")
 			f.refused("is used")(f.enrol(protocol, "own", password, nil, device.Named(ownHost)))
 		}
 	})

@@ -37,7 +37,7 @@ func (s setupSite) says(code int, line string, parts ...string) string {
 
 func (s setupSite) ask(line string) (id string) {
 	s.T.Helper()
-	return s.Asked(strings.Fields("enrol setup " + line)...)
+	return s.Asked(strings.Fields("connect --for devices " + line)...)
 }
 
 // servesSCEP expects that a provisioner sends the certificate of its key.
@@ -50,7 +50,7 @@ func (s setupSite) servesSCEP(name string) {
 
 func TestDeviceSetupTakesOneVote(t *testing.T) {
 	s := newSetupSite(t)
-	const options = "network --names net.example,10.0.0.0/8"
+	const options = "network --domains net.example,10.0.0.0/8"
 	id := s.ask(options)
 	s.says(0, "approve show "+id, "by EST and SCEP for dns:**.net.example, ip:10.0.0.0/8", "key scep-ra is generated")
 
@@ -58,8 +58,9 @@ func TestDeviceSetupTakesOneVote(t *testing.T) {
 	s.says(0, "key show scep-ra", "envelope", "RSA-OAEP-2048")
 
 	s.servesSCEP("network")
-	s.says(0, "enrol setup "+options, "Nothing to do", "/.well-known/est/network", "/scep/network",
-		"enrol invite NAME --provisioner network")
+	s.says(0, "connect --request "+id, "enrol invite", "--provisioner network")
+	s.says(0, "enrol show network", "/.well-known/est/network", "/scep/network")
+	s.says(1, "connect --for devices "+options, "already")
 	s.says(0, "enrol invite sw1.net.example 10.0.0.1 --provisioner network", "password")
 	if out, code := s.Try("enrol", "invite", "www.example.org", "--provisioner", "network"); code == 0 {
 		t.Errorf("a name beyond the rules was invited: %s", out)
@@ -68,11 +69,11 @@ func TestDeviceSetupTakesOneVote(t *testing.T) {
 
 func TestDeviceSetupReplacesAProvisioner(t *testing.T) {
 	s := newSetupSite(t)
-	s.Approve(s.ask("network --names net.example --protocols est"))
+	s.Approve(s.ask("network --file " + s.TempFile("est.yaml", "protocols: [est]\nnames: ['dns:**.net.example']\n")))
 	if out, code := s.Try("key", "show", "scep-ra"); code == 0 {
 		t.Errorf("EST alone got a key: %s", out)
 	}
-	older := s.ask("network --names old.example --protocols est")
+	older := s.ask("network --file " + s.TempFile("old.yaml", "protocols: [est]\nnames: ['dns:**.old.example']\n"))
 	file := s.TempFile("network.yaml", "protocols: [scep]\nnames: ['dns:*.lan.example']\nscep: {allow_des: true}\n")
 	id := s.ask("network --software-key --file " + file)
 	s.says(0, "approve show "+id, "replaces provisioner network", "accepts single DES", "in the server's memory")
@@ -82,7 +83,7 @@ func TestDeviceSetupReplacesAProvisioner(t *testing.T) {
 	s.says(0, "enrol list", "dns:*.lan.example")
 	s.says(0, "approve show "+older, "can no longer work")
 
-	second := s.ask("printers --names print.example")
+	second := s.ask("printers --domains print.example")
 	if shown := s.says(0, "approve show "+second); strings.Contains(shown, "generate") {
 		t.Errorf("a key that exists is generated again:\n%s", shown)
 	}
@@ -92,23 +93,24 @@ func TestDeviceSetupReplacesAProvisioner(t *testing.T) {
 
 func TestDeviceSetupRefusesBeforeTheVote(t *testing.T) {
 	s := newSetupSite(t)
+	file := func(text string) string { return "network --file " + s.TempFile("network.yaml", text) }
 	for line, why := range map[string]string{
-		"network":                                                   "--names",
-		"network --names 10.0.0.0/33":                               "write a network",
-		"cacerts --names a.example":                                 "operation of EST",
-		"a/b --names a.example":                                     "letters, digits",
-		"network --names a.example --protocols cmp":                 "est, scep or both",
-		"network --names a.example --profile none":                  "none",
-		"network --names a.example --issuer none":                   "none",
-		"network --names a.example --key issuing":                   "name another key",
-		"network --names a.example --protocols est --software-key":  "only SCEP needs a key",
-		"network --names a.example --file x.yaml":                   "leave --names out",
-		"network --file " + filepath.Join(t.TempDir(), "none.yaml"): "none.yaml",
-		"network --file " + s.TempFile("empty.yaml", ""):            "is empty",
-		"network --file " + s.TempFile("open.yaml", "names:\n"):     "has no value",
-		"network --file " + s.TempFile("odd.json", `{"nmes": []}`):  "nmes",
+		"network":                                                    "--domains",
+		"network --domains 10.0.0.0/33":                              "write a network",
+		"cacerts --domains a.example":                                "operation of EST",
+		"a/b --domains a.example":                                    "letters, digits",
+		file("{names: ['*'], protocols: [cmp]}"):                     "est, scep or both",
+		"network --domains a.example --profile none":                 "none",
+		file("{names: ['*'], protocols: [est], issuer: none}"):       "none",
+		"network --domains a.example --key issuing":                  "name another key",
+		file("{names: ['*'], protocols: [est]}") + " --software-key": "only SCEP needs a key",
+		"network --domains a.example --file x.yaml":                  "or only --file",
+		"network --file " + filepath.Join(t.TempDir(), "none.yaml"):  "none.yaml",
+		"network --file " + s.TempFile("empty.yaml", ""):             "is empty",
+		"network --file " + s.TempFile("open.yaml", "names:\n"):      "has no value",
+		"network --file " + s.TempFile("odd.json", `{"nmes": []}`):   "nmes",
 	} {
-		out, code := s.Try(strings.Fields("enrol setup " + line)...)
+		out, code := s.Try(strings.Fields("connect --for devices " + line)...)
 		if code == 0 || code == 5 || !strings.Contains(out, why) {
 			t.Errorf("%s: exit code %d, want %q: %s", line, code, why, out)
 		}

@@ -287,7 +287,7 @@ func TestDevices_NobodyGetsAnothersName(whole *testing.T) {
 	})
 	t.Step("only a good certificate of the same provisioner renews, with its key", func() {
 		revoked := f.enrolled("est", "net", ownHost)
-		f.Command(0, "cert", "revoke", hexSerial(revoked), "--reason", "superseded")
+		f.Command(0, "cert", "revoke", hexSerial(revoked), "--cause", "superseded")
 		for _, protocol := range []string{"est", "scep"} {
 			f.refused("did not issue it")(f.enrol(protocol, "default", "", old, device.Named(ownHost)))
 			f.refused("is revoked")(f.enrol(protocol, "net", "", revoked, device.Named(ownHost)))

@@ -49,6 +49,13 @@ func (b *backedUp) recoverOn(node *site.KMS, want int, args ...string) string {
 	return node.Command(want, slices.Concat([]string{"recover", "--config", node.OverlayFile, "--ledger", b.ledger}, args)...)
 }
 
+// verify tests the newest backup.
+func (b *backedUp) verify(want int, args ...string) string {
+	b.T.Helper()
+	return b.Command(want, append([]string{"backup", "verify", "--config", b.OverlayFile, "--ledger", b.ledger, "--key", b.key},
+		args...)...)
+}
+
 // plan writes the request, and returns what it says.
 func (b *backedUp) plan(args ...string) string {
 	b.T.Helper()
@@ -79,7 +86,7 @@ func (b *backedUp) awaitFollowed() {
 
 	verified := regexp.MustCompile(`(\d+) entries, verified`)
 	await.Until(b.T, "the backup has the last decision", func() bool {
-		said, _ := b.Try("recover", "--config", b.OverlayFile, "--ledger", b.ledger, "--key", b.key, "--rehearse")
+		said, _ := b.Try("backup", "verify", "--config", b.OverlayFile, "--ledger", b.ledger, "--key", b.key)
 		match := verified.FindStringSubmatch(said)
 		return match != nil && must1(strconv.ParseUint(match[1], 10, 64)) >= size
 	})
@@ -123,11 +130,11 @@ func TestP12SiteLost(whole *testing.T) {
 		b.happen(b.rotation, b.signingKey, b.denial, b.machineRevoked(), b.compromise(), b.joining)
 		b.awaitFollowed()
 
-		said := b.recoverOn(b.KMS, 0, "--key", b.key, "--rehearse")
+		said := b.verify(0)
 		expect.Contains(t, "the rehearsal", said, "The backup HSM far has proved its keys")
-		b.recoverOn(b.KMS, 7, "--key", b.key, "--rehearse", "--max-age", "1s")
+		b.verify(7, "--max-age", "1s")
 
-		elsewhere := program.Must(t, nil, program.Chancery, "recover", folder, "--ledger", b.ledger, "--key", b.key, "--rehearse")
+		elsewhere := program.Must(t, nil, program.Chancery, "backup", "verify", folder, "--ledger", b.ledger, "--key", b.key)
 		expect.Contains(t, "a rehearsal without settings", elsewhere, "no backup HSM is connected")
 	})
 
@@ -279,8 +286,8 @@ func TestP12MachinePutBack(t *testing.T) {
 
 	said := b.recoverOn(b.KMS, 0, "--request", b.request)
 	expect.Contains(t, "the plan without the key", said, "were not opened, because --key is missing")
-	released := []string{"audit", "recover", "--config", b.OverlayFile, "--request", b.request, "--reason", "it is an image"}
-	expect.Contains(t, "audit recover", b.Command(1, released...), "--old-copy")
+	released := []string{"recover", "audit-log-only", "--config", b.OverlayFile, "--request", b.request, "--reason", "it is an image"}
+	expect.Contains(t, "recover audit-log-only", b.Command(1, released...), "--old-copy")
 	b.Command(0, append(released, "--old-copy")...)
 
 	// An enabled service starts at boot. Once it has seen the proof, it does not start without the backup either.
@@ -303,7 +310,7 @@ func TestP12RecoveryWithLists(whole *testing.T) {
 	folder := t.TempDir()
 	b := newBackedUp(t, "", 1, toFolder(folder))
 
-	b.Decided("ssh", "create", "lab", "--hosts", "lab.example", "--users", "officer:*")
+	b.Decided("connect", "lab", "--for", "ssh", "--domains", "lab.example", "--users", "officer:*")
 	lost := must1(b.Issue(b.Client(), b.Token(), "lost.localhost"))
 	b.Command(0, "backup")
 	b.Generate("later", "code", "P-256")
@@ -339,8 +346,8 @@ func TestP12RecoveryWithLists(whole *testing.T) {
 		b.signFile(b.request)
 
 		b.interrupt("recovery-recorded", crl, list)
-		withoutLists := b.Command(2, "audit", "recover", "--config", b.OverlayFile, "--warrant", b.request)
-		expect.Contains(t, "audit recover", withoutLists, "carry it out with chancery recover")
+		withoutLists := b.Command(2, "recover", "audit-log-only", "--config", b.OverlayFile, "--warrant", b.request)
+		expect.Contains(t, "recover audit-log-only", withoutLists, "carry it out with chancery recover")
 
 		b.interrupt("recovery-before-lists", crl, list)
 		expect.Contains(t, "a repetition without a list", b.carryOut(2, crl), "name that file again")
@@ -472,7 +479,7 @@ func TestRehearsalFailsOnATokenWithoutKeys(t *testing.T) {
 	settings := b.TempFile("site.yaml", fmt.Sprintf("hsm:\n  backups:\n    - {name: other, module: /usr/lib/softhsm/libsofthsm2.so, "+
 		"token: chancery-dev-alpha, pin: 'file:%s/pin', env: {SOFTHSM2_CONF: %[1]s/softhsm2.conf}}\n", hsm))
 	said, code := program.Run(t, nil, program.Chancery,
-		"recover", folder, "--config", settings, "--ledger", b.ledger, "--key", b.key, "--rehearse")
+		"backup", "verify", folder, "--config", settings, "--ledger", b.ledger, "--key", b.key)
 	expect.Equal(t, "the exit code", code, 7)
 	expect.Contains(t, "the rehearsal", said, "other is not a backup token of this CA")
 }

@@ -72,7 +72,7 @@ func TestDoctor(whole *testing.T) {
 			HSMs []doctor.Diagnosis `json:"members"`
 		}
 
-		if err := json.Unmarshal([]byte(runDoctor(0, "--dir", s.Dir, "--json", "--member", "beta")), &got); err != nil {
+		if err := json.Unmarshal([]byte(runDoctor(0, "--dir", s.Dir, "--json", "--hsm", "beta")), &got); err != nil {
 			t.Fatalf("the doctor's report on beta: %v", err)
 		}
 		if !got.OK {
@@ -111,7 +111,7 @@ func TestDoctor(whole *testing.T) {
 		if err := os.Chmod(alpha, 0o644); err != nil {
 			t.Fatal(err)
 		}
-		if out := runDoctor(6, "--dir", s.Dir, "--member", "alpha"); !strings.Contains(out, "0600") {
+		if out := runDoctor(6, "--dir", s.Dir, "--hsm", "alpha"); !strings.Contains(out, "0600") {
 			t.Errorf("PIN file for all to read:\n%s", out)
 		}
 		if err := os.Chmod(alpha, 0o600); err != nil {
@@ -124,7 +124,7 @@ func TestDoctor(whole *testing.T) {
 		if err := os.Rename(tokens, tokens+".away"); err != nil {
 			t.Fatal(err)
 		}
-		if out := runDoctor(6, "--dir", s.Dir, "--member", "alpha"); !strings.Contains(out, "token folder") {
+		if out := runDoctor(6, "--dir", s.Dir, "--hsm", "alpha"); !strings.Contains(out, "token folder") {
 			t.Errorf("token folder gone:\n%s", out)
 		}
 		if err := os.Rename(tokens+".away", tokens); err != nil {
@@ -133,7 +133,7 @@ func TestDoctor(whole *testing.T) {
 	})
 
 	t.Step("wrong flags and settings are refused", func() {
-		runDoctor(2, "--dir", s.Dir, "--member", "gamma")
+		runDoctor(2, "--dir", s.Dir, "--hsm", "gamma")
 		runDoctor(2, "--dir", s.Dir, "--timeout", "0s")
 		runDoctor(2, "--unknown")
 		runDoctor(3, "--dir", filepath.Join(s.Dir, "nothing"))
@@ -148,7 +148,7 @@ func TestDoctor(whole *testing.T) {
 		if err := os.Rename(filepath.Join(s.Dir, "chancery.db"), filepath.Join(s.Dir, "away.db")); err != nil {
 			t.Fatal(err)
 		}
-		if out := runDoctor(1, "--dir", s.Dir, "--member", "alpha"); !strings.Contains(out, "the database cannot be read") ||
+		if out := runDoctor(1, "--dir", s.Dir, "--hsm", "alpha"); !strings.Contains(out, "the database cannot be read") ||
 			!strings.Contains(out, "chancery:issuer:root") {
 			t.Errorf("without the database:\n%s", out)
 		}

@@ -34,14 +34,14 @@ func TestDumpIsPutBack(t *testing.T) {
 	fail(s, 7, "it was rolled back", "chancery recover")
 
 	request := filepath.Join(t.TempDir(), "request.json")
-	s.Command(0, "audit", "recover", "--config", s.OverlayFile, "--request", request, "--reason", "the disk died")
+	s.Command(0, "recover", "audit-log-only", "--config", s.OverlayFile, "--request", request, "--reason", "the disk died")
 	for _, officer := range []string{"officer-1", "officer-2"} {
 		if out, code := program.Run(t, nil, program.Chancery, "approve", "sign", "--file", request, "--officer", officer,
-			"--key", filepath.Join(s.Dir, "officers", officer+".pem")); code != 0 {
+			"--officer-key", filepath.Join(s.Dir, "officers", officer+".pem")); code != 0 {
 			t.Fatalf("approve sign exits with %d, want 0: %s", code, out)
 		}
 	}
-	s.Command(0, "audit", "recover", "--config", s.OverlayFile, "--warrant", request)
+	s.Command(0, "recover", "audit-log-only", "--config", s.OverlayFile, "--warrant", request)
 	s.Start()
 	client = s.Client()
 	s.AwaitRevoked(lost)

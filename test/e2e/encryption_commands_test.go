@@ -38,7 +38,7 @@ func TestEncryptionCommands(whole *testing.T) {
 	}
 	plain := bytes.Repeat([]byte("dump"), 1<<18)
 	write(t, dir, "dump", plain)
-	s.Command(0, "seal", in("dump"), "--key", "orders", "--context", "customer=42")
+	s.Command(0, "encrypt", in("dump"), "--key", "orders", "--encryption-context", "customer=42")
 
 	t.Step("a required context must match", func() {
 		s.Command(0, "decrypt", in("dump.sealed"), "--encryption-context", "customer=42", "--out", in("matching"))
@@ -57,8 +57,8 @@ func TestEncryptionCommands(whole *testing.T) {
 		}
 
 		for _, sent := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGKILL} {
-			leavesNothing(t, s.Site, sent, plain, "seal", "-", "--key", "orders")
-			leavesNothing(t, s.Site, sent, read("dump.sealed")[:len(plain)], "open", "-")
+			leavesNothing(t, s.Site, sent, plain, "encrypt", "-", "--key", "orders")
+			leavesNothing(t, s.Site, sent, read("dump.sealed")[:len(plain)], "decrypt", "-")
 		}
 	})
 
@@ -67,9 +67,9 @@ func TestEncryptionCommands(whole *testing.T) {
 		lines = append(lines, app.Do("transit/encrypt/orders", members{"plaintext": "aGk="}).Data["ciphertext"].(string))
 	}
 	bound := app.Seals(1)
-	s.Decided("sealing", "rotate", "orders")
+	s.Decided("key", "rotate", "orders")
 	pending := func(sealed []byte) bool {
-		return strings.Contains(s.Command(0, "sealing", "pending", "orders"), blob.Find(sealed)[0])
+		return strings.Contains(s.Command(0, "encryption", "pending", "orders"), blob.Find(sealed)[0])
 	}
 
 	t.Step("a policy is judged before the vote", func() {
@@ -89,7 +89,7 @@ func TestEncryptionCommands(whole *testing.T) {
 	})
 	t.Step("no line is sent before all have the right form", func() {
 		write(t, dir, "list", []byte(strings.Join(lines, "\n")+"\nsum of the column\n"))
-		says(7, "line 21", "reseal", in("list"), "--to", "orders", "--out", in("new"))
+		says(7, "line 21", "reencrypt", in("list"), "--to", "orders", "--out", in("new"))
 		if !pending([]byte(lines[0])) {
 			t.Error("the first line was resealed")
 		}
@@ -97,7 +97,7 @@ func TestEncryptionCommands(whole *testing.T) {
 	t.Step("a list that fails keeps its new ciphertexts", func() {
 		lacksContext := base64.StdEncoding.EncodeToString(bound)
 		write(t, dir, "list", []byte(lacksContext+"\r"+strings.Join(lines, "\r")))
-		says(7, "with 15 new ciphertexts", "reseal", in("list"), "--to", "orders", "--out", in("new"))
+		says(7, "with 15 new ciphertexts", "reencrypt", in("list"), "--to", "orders", "--out", in("new"))
 
 		files := must1(filepath.Glob(in("new*")))
 		if len(files) != 1 || !strings.Contains(files[0], "new.partial") {
@@ -105,7 +105,7 @@ func TestEncryptionCommands(whole *testing.T) {
 		}
 
 		kept := strings.Fields(string(must1(os.ReadFile(files[0]))))[1:]
-		stillPending := s.Command(0, "sealing", "pending", "orders")
+		stillPending := s.Command(0, "encryption", "pending", "orders")
 		for i, old := range lines {
 			if strings.HasPrefix(kept[i], "vault:v2:") == strings.Contains(stillPending, blob.Find([]byte(old))[0]) {
 				t.Errorf("line %d is now %.12s, and the list of pending ciphertexts disagrees", i+2, kept[i])
@@ -113,17 +113,18 @@ func TestEncryptionCommands(whole *testing.T) {
 		}
 	})
 	t.Step("sealed files and binary ciphertexts are resealed", func() {
-		s.Command(0, "reseal", in("dump.sealed"), "--to", "orders", "--out", in("new.sealed"))
+		s.Command(0, "reencrypt", in("dump.sealed"), "--to", "orders", "--out", in("new.sealed"))
 		write(t, dir, "binary", bound)
-		s.Command(0, "reseal", in("binary"), "--to", "orders", "--context", "customer=jane-canary,a=bc", "--out", in("new.binary"))
+		s.Command(0, "reencrypt", in("binary"), "--to", "orders", "--encryption-context", "customer=jane-canary,a=bc",
+			"--out", in("new.binary"))
 		if pending(read("dump.sealed")) || pending(bound) {
 			t.Error("they are still pending")
 		}
 
 		s.PutInForce(map[string]string{"sealing/orders": `{"oldest_version": 2}`})
-		says(1, "retired", "open", in("dump.sealed"), "--out", in("old"))
+		says(1, "retired", "decrypt", in("dump.sealed"), "--out", in("old"))
 
-		s.Command(0, "open", in("new.sealed"))
+		s.Command(0, "decrypt", in("new.sealed"))
 		if !bytes.Equal(read("new"), plain) {
 			t.Error("the resealed file has another content")
 		}

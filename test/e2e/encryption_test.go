@@ -330,7 +330,7 @@ func rotatesAndRetires(s *site.KMS, app, backup site.KMSClient) {
 	old, left := app.Seals(1), app.Seals(1)
 	derived := func(path string) any { return app.Do("orders/data/"+path, nil).Data["data"].(members)["data"] }
 	first := derived("1")
-	s.Decided("sealing", "rotate", "orders")
+	s.Decided("key", "rotate", "orders")
 	app.Opens(old)
 	if derived("1?version=1") != first || derived("1") == first || derived("2?version=1") == first {
 		s.T.Error("a derived key does not follow from name and version")
@@ -338,7 +338,7 @@ func rotatesAndRetires(s *site.KMS, app, backup site.KMSClient) {
 
 	moved := backup.Do("ReEncrypt", members{"CiphertextBlob": old, "DestinationKeyId": "alias/orders",
 		"SourceEncryptionContext": site.EncryptionContext, "DestinationEncryptionContext": site.EncryptionContext}).CiphertextBlob
-	pending := s.Command(0, "sealing", "pending", "orders", "--version", "1")
+	pending := s.Command(0, "encryption", "pending", "orders", "--version", "1")
 	if strings.Contains(pending, blob.Find(old)[0]) || !strings.Contains(pending, blob.Find(left)[0]) ||
 		strings.Count(pending, "\n") < 205 {
 		s.T.Errorf("to be sealed again:\n%.1000s", pending)
@@ -370,7 +370,7 @@ func TestEncryptionSurvives(t *testing.T) {
 	s := site.NewKMS(t, database.Database(), "hsm:\n  backups:\n"+token)
 	s.Decided("hsm", "backup", "far", "--designate")
 	s.Decided("hsm", "backup", "far")
-	s.Decided("key", "generate", "orders", "--purpose", "sealing")
+	s.Decided("key", "create", "orders", "--purpose", "sealing")
 	early := s.Machine("early", "sealer")
 	s.Generate("aws-access", "secret", "AES-256")
 	early.Fails("InvalidSignature", "Encrypt", site.ToEncrypt) // its secret followed from the database alone
@@ -378,7 +378,7 @@ func TestEncryptionSurvives(t *testing.T) {
 	app.Fails("KMSInvalidState", "Encrypt", site.ToEncrypt)
 	app.Fails("400", "orders/data/1?version=1", nil)
 	s.Command(0, "hsm", "backup", "far", "--out", t.TempDir())
-	s.Decided("sealing", "rotate", "orders")
+	s.Decided("key", "rotate", "orders")
 	first := app.Seals(1)
 	s.PutInForce(map[string]string{"sealing/orders": `{"oldest_version": 1}`})
 	s.Command(0, "hsm", "backup", "far", "--out", out)
@@ -395,7 +395,7 @@ func TestEncryptionSurvives(t *testing.T) {
 		return err == nil
 	})
 	if events := history(s, first); len(events) != 1 ||
-		!strings.Contains(s.Command(0, "sealing", "pending", "orders"), events[0].Ciphertext) {
+		!strings.Contains(s.Command(0, "encryption", "pending", "orders"), events[0].Ciphertext) {
 		t.Errorf("the history is %+v, want one event, whose ciphertext is listed as pending", events)
 	}
 	s.PutInForce(map[string]string{"sealing/orders": `{"per_hour": 3}`})
@@ -413,7 +413,7 @@ func TestEncryptionSurvives(t *testing.T) {
 			"hsm:\n  members:\n%s", n.HTTPS, n.HTTP, n.URL(""), port(n.HTTP), n.DatabaseURL, n.Dir, token), 0o600))
 	manifests, err := filepath.Glob(out + "/*.manifest.json")
 	s.Check(err)
-	restore := []string{"hsm", "restore", "--manifest", manifests[0], "--ledger", ledger}
+	restore := []string{"recover", "from-manifest", "--manifest", manifests[0], "--ledger", ledger}
 	program.Must(t, nil, program.Chancery, append(restore, "--request", request)...)
 	for _, name := range []string{"officer-1", "officer-2"} {
 		program.Must(t, nil, program.Chancery, append([]string{"approve", "sign", "--file", request},
@@ -429,7 +429,7 @@ func TestEncryptionSurvives(t *testing.T) {
 	if out := n.Command(0, "audit", "why", afterwards, "--config", config); !strings.Contains(out, "restored from a backup") {
 		t.Errorf("audit why does not name the restored policy: %s", out)
 	}
-	if out := n.Command(1, "sealing", "pending", "orders"); !strings.Contains(out, "may lack what was encrypted before") {
+	if out := n.Command(1, "encryption", "pending", "orders"); !strings.Contains(out, "may lack what was encrypted before") {
 		t.Errorf("what a restored key has sealed: %s", out)
 	}
 	n.AuditVerify()

@@ -216,7 +216,7 @@ func (c *fullCA) createKeys() {
 		{"responder", "ocsp", "P-256"},
 		{"aws-access", "secret", "HMAC-256"},
 	} {
-		c.enact("key", "generate", key.name, "--purpose", key.purpose, "--algorithm", key.algorithm)
+		c.enact("key", "create", key.name, "--purpose", key.purpose, "--algorithm", key.algorithm)
 	}
 
 	maker := &c.manufacturer
@@ -241,7 +241,7 @@ func (c *fullCA) createCallers() {
 	c.narrow = caller{name: "narrow", roles: narrowRoles}
 	for _, who := range c.callers() {
 		file := filepath.Join(c.Dir, who.name+".token")
-		c.createAccount(*who, "new-token", who.name, "--out", file)
+		c.createAccount(*who, "create", who.name, "--out", file)
 		who.token = strings.TrimSpace(c.S.ReadFile(file))
 		who.inviter = who.token
 		if who != &c.leaked {
@@ -309,8 +309,8 @@ func (c *fullCA) createPolicies() {
 	}
 
 	// These two commands also generate the keys of SCEP and SSH.
-	c.enact("enrol", "setup", "doors", "--names", "example")
-	c.enact("ssh", "create", "--file", c.Write("ssh.json", c.policies["ssh/default"]))
+	c.enact("connect", "doors", "--for", "devices", "--domains", "example")
+	c.enact("connect", "default", "--for", "ssh", "--file", c.Write("ssh.json", c.policies["ssh/default"]))
 	c.putInForce(c.policies)
 }
 

@@ -95,7 +95,7 @@ func auditWithoutAShell(test *testing.T, database string) {
 	app := s.Machine("app", "sealer", "opener")
 	app.Opens(app.Seals(1))
 	issued := must1(s.Issue(s.Client(), s.Token(), "wiki.example.lab"))
-	s.Command(0, "cert", "revoke", issued.Serial, "--reason", "superseded")
+	s.Command(0, "cert", "revoke", issued.Serial, "--cause", "superseded")
 
 	auditor := newLaptop(s.Site, "audit-firm", "auditor")
 	file := auditor.path("all.zip")

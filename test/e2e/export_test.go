@@ -38,7 +38,7 @@ func TestExport(whole *testing.T) {
 	at := []string{"--dir", s.Dir}
 	cli := site.CommandLine{T: t, S: s}
 	c, token := s.Client(), s.Token()
-	cli.Approve(nil, "key", "generate", "contracts", "--purpose", "document", "--algorithm", "P-256")
+	cli.Approve(nil, "key", "create", "contracts", "--purpose", "document", "--algorithm", "P-256")
 	out := filepath.Join(t.TempDir(), "export")
 	export := func(args ...string) string {
 		s.AwaitCheckpoint()

@@ -87,14 +87,15 @@ func TestFailoverLosesEntries(t *testing.T) {
 	// The officers decide to continue: it is revoked, and the CA issues again.
 	line := site.CommandLine{T: t, S: s}
 	request := filepath.Join(t.TempDir(), "request.json")
-	line.Run(0, "audit", "recover", "--config", s.OverlayFile, "--request", request, "--reason", "failover to a standby that was behind")
+	line.Run(0, "recover", "audit-log-only", "--config", s.OverlayFile, "--request", request,
+		"--reason", "failover to a standby that was behind")
 	for _, name := range []string{"officer-1", "officer-2"} {
 		if out, code := program.Run(t, nil, program.Chancery,
 			append([]string{"approve", "sign", "--file", request}, line.Officer(name)...)...); code != 0 {
 			t.Fatalf("approve sign exits with %d, want 0: %s", code, out)
 		}
 	}
-	line.Run(0, "audit", "recover", "--config", s.OverlayFile, "--warrant", request)
+	line.Run(0, "recover", "audit-log-only", "--config", s.OverlayFile, "--warrant", request)
 	s.Start()
 	s.AwaitRevoked(c.Serial)
 	if _, err := s.Issue(s.Client(), s.Token(), "after.example.lab"); err != nil {

@@ -43,11 +43,11 @@ var ofFeatures = []struct {
 	profile            string
 }{
 	{"acme", "GET", "/acme/directory", []string{"acme", "eab", "create", "team"}, "attested-device"},
-	{"signing", "POST", "/tsa", []string{"key", "generate", "k", "--purpose", "code"}, "code-signing"},
+	{"signing", "POST", "/tsa", []string{"key", "create", "k", "--purpose", "code"}, "code-signing"},
 	{"encryption", "POST", "/", []string{"connect", "shop", "--key", "orders", "--reason", "a test"}, ""},
 	{"devices", "GET", "/.well-known/est/cacerts", []string{"enrol", "invite", "a.localhost"}, "network-device"},
 	{"ssh", "GET", sshapi.DownloadKRL.Path, []string{"ssh", "invite", "a.localhost"}, ""},
-	{"vault", "GET", "/v1/sys/health", []string{"auth", "list"}, "workload"},
+	{"vault", "GET", "/v1/sys/health", []string{"workload", "list"}, "workload"},
 }
 
 // othersAreOff checks that all features but one refuse strangers and administrators alike, and say why.
@@ -139,7 +139,7 @@ func TestOnlySigning(whole *testing.T) {
 	})
 	t.Step("the other features are off", func() { othersAreOff(s, "signing") })
 	t.Step("a CI job can be given a login", func() {
-		s.Command(0, "auth", "list")
+		s.Command(0, "workload", "list")
 		s.Command(5, "connect", "ci", "--for", "github", "--repository", "example/app", "--key", "document", "--reason", "a test")
 	})
 	t.Step("the start page does not offer ACME", func() {

@@ -29,10 +29,10 @@ func TestOneLinkAndOnePasskeySignIn(t *testing.T) {
 		manifests, _ := filepath.Glob(filepath.Join(s.Dir, "backups", "*.manifest.json"))
 		return len(manifests) > 0
 	})
-	id := s.Asked("key", "generate", "orders", "--purpose", "sealing") // commands wait for the officers, as they always did
+	id := s.Asked("key", "create", "orders", "--purpose", "sealing") // commands wait for the officers, as they always did
 	b.Do(browse.Open(site.ConsoleURL(s)+"approvals/"+id), browse.Click("#dev-approve"))
 	await.Until(t, "the request is done", func() bool { return strings.Contains(s.Command(0, "approve", "show", id), ", done") })
-	s.Command(0, "seal", s.TempFile("note.txt", "hello"), "--key", "orders")
+	s.Command(0, "encrypt", s.TempFile("note.txt", "hello"), "--key", "orders")
 	b.Clean()
 
 	stranger := site.NewBrowser(t)
@@ -44,20 +44,20 @@ func TestDevApprovesEveryRequest(t *testing.T) {
 	t.Parallel()
 	s := site.New(t)
 	s.Start()
-	earlier := s.Asked("key", "generate", "earlier", "--purpose", "code")
+	earlier := s.Asked("key", "create", "earlier", "--purpose", "code")
 	s.Stop()
 	s.Args = append(s.Args, "--approve")
 	s.Start()
 	if out := s.Command(0, "approve", "show", earlier); !strings.Contains(out, ", done") {
 		t.Errorf("a request of the last start still waits:\n%s", out)
 	}
-	s.Command(0, "key", "generate", "orders", "--purpose", "sealing")
-	s.Command(0, "seal", s.TempFile("note.txt", "hello"), "--key", "orders")
+	s.Command(0, "key", "create", "orders", "--purpose", "sealing")
+	s.Command(0, "encrypt", s.TempFile("note.txt", "hello"), "--key", "orders")
 	s.Stop()
 
 	s.Args = s.Args[:len(s.Args)-1]
 	s.Start()
-	s.Asked("key", "generate", "later", "--purpose", "code")
+	s.Asked("key", "create", "later", "--purpose", "code")
 	if out := s.Command(0, "hsm", "backup", "dev-backup", "--verify", "--out", t.TempDir()); !strings.Contains(out, "manifest") {
 		t.Errorf("the backup token lacks keys:\n%s", out)
 	}
@@ -71,7 +71,7 @@ func TestWaitingPasskeyIsToldSo(t *testing.T) {
 	b := site.NewBrowser(t)
 	b.Authenticator(webauthn.AuthenticatorTransportInternal)
 	line := site.CommandLine{T: t, S: s}
-	b.Do(browse.Open(site.LinkIn(t, line.Run(0, "officer", "invite", "ada", "--role", "administrator"))),
+	b.Do(browse.Open(site.LinkIn(t, line.Run(0, "people", "invite", "ada", "--role", "administrator"))),
 		browse.Click("#as-in-production summary"), browse.Click("#make"),
 		browse.Click("#alone"), browse.Click("#finish"), browse.Shown("#waiting"))
 

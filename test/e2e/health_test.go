@@ -77,7 +77,7 @@ func TestHealth(test *testing.T) {
 	})
 
 	t.Step("a new encryption key waits for the next manifest", func() {
-		s.Decided("key", "generate", "orders", "--purpose", "sealing", "--algorithm", "HMAC-256")
+		s.Decided("key", "create", "orders", "--purpose", "sealing", "--algorithm", "HMAC-256")
 		wantFindings(0, "key-needs-backup orders", "backup-manifest far")
 		s.Command(0, "hsm", "backup", "far", "--out", t.TempDir())
 		s.Stop()
@@ -142,7 +142,7 @@ func TestHealth(test *testing.T) {
 		} {
 			dir := t.TempDir()
 			write(t, dir, "p.json", []byte(`{"requesters": ["machine:*"], `+fmt.Sprintf(profile, "a.lab")[1:]))
-			asked := s.Command(5, "profile", "activate", name, "--file", filepath.Join(dir, "p.json"))
+			asked := s.Command(5, "policy", "edit", "profile", name, "--file", filepath.Join(dir, "p.json"))
 			id := regexp.MustCompile(`approve sign (\S+)`).FindStringSubmatch(asked)[1]
 			for _, out := range []string{asked, s.Command(0, "approve", "show", id)} {
 				isMissing := func(warning string) bool { return !strings.Contains(out, warning) }
@@ -178,7 +178,7 @@ func TestHealth(test *testing.T) {
 		dir := t.TempDir()
 		write(t, dir, "plain", []byte("text"))
 		await.Until(t, "status names the quota", func() bool { // a new hour may begin in between
-			s.Try("seal", filepath.Join(dir, "plain"), "--key", "orders", "--out", filepath.Join(t.TempDir(), "sealed"))
+			s.Try("encrypt", filepath.Join(dir, "plain"), "--key", "orders", "--out", filepath.Join(t.TempDir(), "sealed"))
 			out, _ := s.Try("status")
 			return strings.Contains(out, "Requests that need orders are refused until")
 		})
@@ -189,7 +189,7 @@ func TestHealth(test *testing.T) {
 
 	t.Step("judging signs nothing, not even a certificate that a key lacks", func() {
 		before := scrape(t, monitor).total("chancery_certificates_issued_total", "", "")
-		s.Decided("key", "generate", "stamps", "--purpose", "timestamp", "--algorithm", "P-256")
+		s.Decided("key", "create", "stamps", "--purpose", "timestamp", "--algorithm", "P-256")
 		wantFindings(0, "backup-manifest far")
 		if n := scrape(t, monitor).total("chancery_certificates_issued_total", "", ""); n != before || n == 0 {
 			t.Errorf("%v certificates were issued, and %v before", n, before)

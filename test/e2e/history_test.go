@@ -104,7 +104,7 @@ func (p *past) happen(list ...incident) {
 }
 
 func (p *past) rotation(on *site.KMS) check {
-	on.Decided("sealing", "rotate", "orders")
+	on.Decided("key", "rotate", "orders")
 	p.manifest()
 	p.version++
 
@@ -209,7 +209,7 @@ func (p *past) destruction() incident {
 func (p *past) machineRevoked() incident {
 	leaked := p.Machine("leaked", "sealer")
 	return func(on *site.KMS) check {
-		on.Command(0, "machine", "revoke", strings.Split(leaked.Token, "_")[1], "--reason", "the token leaked")
+		on.Command(0, "service-account", "revoke", strings.Split(leaked.Token, "_")[1], "--reason", "the token leaked")
 		return func(s *site.KMS) {
 			at(leaked, s).Fails("InvalidSignature", "Encrypt", site.ToEncrypt)
 			at(leaked, s).Fails("403", "transit/encrypt/orders", members{"plaintext": ""})
@@ -220,11 +220,11 @@ func (p *past) machineRevoked() incident {
 // tokenRenewedThenRevoked revokes an account by a token that an older database does not know.
 func (p *past) tokenRenewedThenRevoked() incident {
 	file := filepath.Join(p.T.TempDir(), "token")
-	p.Command(0, "machine", "new-token", "stolen", "--role", "sealer", "--token-lifetime", "48h", "--out", file)
+	p.Command(0, "service-account", "create", "stolen", "--role", "sealer", "--token-lifetime", "48h", "--out", file)
 	first := p.TempFile("first.token", p.ReadFile(file))
 	return func(on *site.KMS) check {
-		on.Command(0, "machine", "renew-token", "--token-file", file)
-		on.Command(0, "machine", "revoke", strings.Split(p.ReadFile(file), "_")[1], "--reason", "the token leaked")
+		on.Command(0, "service-account", "renew-token", "--token-file", file)
+		on.Command(0, "service-account", "revoke", strings.Split(p.ReadFile(file), "_")[1], "--reason", "the token leaked")
 		return func(s *site.KMS) {
 			s.Command(4, "whoami", "--token-file", first)
 			s.Command(4, "whoami", "--token-file", file)
@@ -235,16 +235,16 @@ func (p *past) tokenRenewedThenRevoked() incident {
 // handOver has the owner replace a token, and then the officers adopt the account and give it a third.
 func (p *past) handOver() incident {
 	dir := p.T.TempDir()
-	p.Command(0, "machine", "new-token", "ours", "--role", "sealer", "--out", filepath.Join(dir, "1"))
+	p.Command(0, "service-account", "create", "ours", "--role", "sealer", "--out", filepath.Join(dir, "1"))
 	return func(on *site.KMS) check {
-		on.Command(0, "machine", "rotate", "ours", "--overlap", "0s", "--out", filepath.Join(dir, "2"))
-		on.Decided("machine", "adopt", "ours")
-		on.Decided("machine", "rotate", "ours", "--overlap", "0s", "--out", filepath.Join(dir, "3"))
+		on.Command(0, "service-account", "rotate", "ours", "--overlap", "0s", "--out", filepath.Join(dir, "2"))
+		on.Decided("service-account", "adopt", "ours")
+		on.Decided("service-account", "rotate", "ours", "--overlap", "0s", "--out", filepath.Join(dir, "3"))
 		return func(s *site.KMS) {
 			s.Command(4, "whoami", "--token-file", filepath.Join(dir, "1"))
 			s.Command(4, "whoami", "--token-file", filepath.Join(dir, "2"))
 			s.Command(0, "whoami", "--token-file", filepath.Join(dir, "3"))
-			if list := s.Command(0, "machine", "list"); !strings.Contains(list, "the organisation's") {
+			if list := s.Command(0, "service-account", "list"); !strings.Contains(list, "the organisation's") {
 				s.T.Errorf("no account belongs to the organisation:\n%s", list)
 			}
 		}
@@ -299,7 +299,7 @@ func (p *past) compromise() incident {
 	_, err = p.API(p.Client(), p.Token(), "POST", "/api/v1/certificates", request, &stolen)
 	p.Check(err)
 	return func(on *site.KMS) check {
-		on.Command(0, "cert", "revoke", stolen.Serial, "--reason", "keyCompromise")
+		on.Command(0, "cert", "revoke", stolen.Serial, "--cause", "keyCompromise")
 		return func(s *site.KMS) {
 			s.AwaitRevoked(stolen.Serial)
 			for _, e := range s.CRL("issuing").RevokedCertificateEntries {
@@ -373,21 +373,21 @@ func (p *past) responder(on *site.KMS) check {
 
 func (p *past) listsOfficer(name string, want bool) check {
 	return func(s *site.KMS) {
-		if out := s.Command(0, "officer", "list"); strings.Contains(out, name) != want {
+		if out := s.Command(0, "people", "list"); strings.Contains(out, name) != want {
 			p.T.Errorf("%s is an officer: %t\n%s", name, !want, out)
 		}
 	}
 }
 
 func (p *past) joining(on *site.KMS) check {
-	on.Decided("officer", "add", "newcomer", "--public", newOfficer(p.Site, "newcomer"), "--role", "crypto-officer")
+	on.Decided("people", "add", "newcomer", "--public-key", newOfficer(p.Site, "newcomer"), "--role", "crypto-officer")
 	return p.listsOfficer("newcomer", true)
 }
 
 func (p *past) leaving() incident {
-	p.Decided("officer", "add", "leaver", "--public", newOfficer(p.Site, "leaver"), "--role", "crypto-officer")
+	p.Decided("people", "add", "leaver", "--public-key", newOfficer(p.Site, "leaver"), "--role", "crypto-officer")
 	return func(on *site.KMS) check {
-		on.Decided("officer", "remove", "leaver")
+		on.Decided("people", "remove", "leaver")
 		return p.listsOfficer("leaver", false)
 	}
 }
@@ -395,8 +395,8 @@ func (p *past) leaving() incident {
 func (p *past) fencing(on *site.KMS) check {
 	on.Command(0, "hsm", "fence", "beta", "--reason", "looks odd")
 	return func(s *site.KMS) {
-		if out := s.Command(0, "hsm", "info", "beta"); !strings.Contains(out, "fenced") {
-			p.T.Errorf("hsm info:\n%s", out)
+		if out := s.Command(0, "hsm", "show", "beta"); !strings.Contains(out, "fenced") {
+			p.T.Errorf("hsm show:\n%s", out)
 		}
 	}
 }
@@ -420,10 +420,10 @@ func (p *past) holds(s *site.KMS) {
 // recover recovers and starts every node with one approval, and returns what the request said.
 func (p *past) recover() (said string) {
 	request := filepath.Join(p.T.TempDir(), "request.json")
-	said = p.Command(0, "audit", "recover", "--config", p.OverlayFile, "--request", request, "--reason", "the disk died")
+	said = p.Command(0, "recover", "audit-log-only", "--config", p.OverlayFile, "--request", request, "--reason", "the disk died")
 	p.signFile(request)
 	for _, n := range p.nodes {
-		n.Command(0, "audit", "recover", "--config", n.OverlayFile, "--warrant", request)
+		n.Command(0, "recover", "audit-log-only", "--config", n.OverlayFile, "--warrant", request)
 	}
 	for _, n := range p.nodes {
 		n.Start()
@@ -453,7 +453,7 @@ func (p *past) loseDatabase(backUp, putBack func(file string)) {
 
 	p.Command(0, "hsm", "admit", "beta", "--reason", "it is fine")
 	p.rotation(p.KMS)
-	p.Command(0, "hsm", "verify")
+	p.Command(0, "hsm", "check")
 	p.AuditVerify()
 	p.Command(0, "export", "--all", "--config", p.OverlayFile, "--out", filepath.Join(p.T.TempDir(), "all"))
 }
@@ -504,7 +504,7 @@ func (p *past) restore(source ...string) {
 			"acme: {validation: {http_port: 80}}\n"+
 			"hsm:\n  members:\n%s", n.HTTPS, n.HTTP, n.URL(""), port(n.HTTP), n.DatabaseURL, n.Dir, p.token), 0o600))
 
-	restore := slices.Clip(append([]string{"hsm", "restore", "--ledger", ledger}, source...))
+	restore := slices.Clip(append([]string{"recover", "from-manifest", "--ledger", ledger}, source...))
 	program.Must(t, nil, program.Chancery, append(restore, "--request", request)...)
 	p.signFile(request)
 	t.Log(program.Must(t, nil, program.Chancery,

@@ -25,7 +25,7 @@ func TestHSMRepair(t *testing.T) {
 	s := site.New(t)
 	s.Start()
 	cli := site.CommandLine{T: t, S: s}
-	cli.Run(0, "hsm", "verify")
+	cli.Run(0, "hsm", "check")
 	var k struct{ ID string }
 	if err := json.Unmarshal([]byte(cli.Run(0, "key", "show", "document", "--json")), &k); err != nil || k.ID == "" {
 		t.Fatalf("key show = %+v, %v; want an ID", k, err)
@@ -44,7 +44,7 @@ func TestHSMRepair(t *testing.T) {
 	var report string
 	var code int
 	await.Until(t, "beta is up and can be checked", func() bool {
-		report, code = program.RunInTurn(t, program.Chancery, "hsm", "verify", "--dir", s.Dir)
+		report, code = program.RunInTurn(t, program.Chancery, "hsm", "check", "--dir", s.Dir)
 		return code != 6
 	})
 	if code != 7 || !strings.Contains(report, "document on beta") || !strings.Contains(report, "repair") {
@@ -61,9 +61,9 @@ func TestHSMRepair(t *testing.T) {
 		cli.Run(0, "sign", doc, "--key", "document", "--out", doc+".p7s")
 	}
 	sign()
-	cli.Run(1, "key", "repair", "nothing", "--member", "beta")
-	cli.Approve(sign, "key", "repair", "document", "--member", "beta")
-	cli.Run(0, "hsm", "verify")
+	cli.Run(1, "key", "repair", "nothing", "--hsm", "beta")
+	cli.Approve(sign, "key", "repair", "document", "--hsm", "beta")
+	cli.Run(0, "hsm", "check")
 	cli.Run(0, "hsm", "drain", "alpha", "--reason", "so that beta signs")
 	sign()
 	s.AuditVerify()
@@ -109,9 +109,9 @@ func TestCompletionOfNames(t *testing.T) {
 	cli.Run(0, "hsm", "drain", "beta", "--reason", "test")
 	cli.Run(0, "key", "disable", "document", "--reason", "test")
 	var asked struct{ ID string }
-	if err := json.Unmarshal([]byte(site.LastObject(cli.Run(5, "key", "generate", "contracts", "--json"))), &asked); err != nil ||
+	if err := json.Unmarshal([]byte(site.LastObject(cli.Run(5, "key", "create", "contracts", "--json"))), &asked); err != nil ||
 		asked.ID == "" {
-		t.Fatalf("key generate --json = %+v, %v; want the ID of a request", asked, err)
+		t.Fatalf("key create --json = %+v, %v; want the ID of a request", asked, err)
 	}
 
 	for _, tc := range []struct {
@@ -119,7 +119,7 @@ func TestCompletionOfNames(t *testing.T) {
 		want  []string
 		more  bool // others may be offered too
 	}{
-		{"hsm info ", []string{"alpha", "beta"}, false},
+		{"hsm show ", []string{"alpha", "beta"}, false},
 		{"hsm drain ", []string{"alpha"}, false},
 		{"hsm admit ", []string{"beta"}, false},
 		{"hsm remove b", []string{"beta"}, false},
@@ -131,19 +131,19 @@ func TestCompletionOfNames(t *testing.T) {
 		{"key disable d", nil, false},
 		{"key enable ", []string{"document"}, false},
 		{"key destroy d", []string{"document"}, false},
-		{"key repair document --member ", []string{"alpha", "beta"}, false},
-		{"key generate new --members alpha,", []string{"alpha,alpha", "alpha,beta"}, false},
-		{"key generate new --algorithm P-", []string{"P-256", "P-384", "P-521",
+		{"key repair document --hsm ", []string{"alpha", "beta"}, false},
+		{"key create new --hsm alpha,", []string{"alpha,alpha", "alpha,beta"}, false},
+		{"key create new --algorithm P-", []string{"P-256", "P-384", "P-521",
 			"P-256-SHA384", "P-256-SHA512", "P-384-SHA256", "P-384-SHA512", "P-521-SHA256", "P-521-SHA384"}, false},
-		{"key generate new --purpose ", []string{"document", "code", "ocsp", "timestamp"}, true},
-		{"key generate ", nil, false},
+		{"key create new --purpose ", []string{"document", "code", "ocsp", "timestamp"}, true},
+		{"key create ", nil, false},
 		{"approve show ", []string{asked.ID}, false},
 		{"approve sign ", []string{asked.ID}, false},
 		{"approve reject x", nil, false},
 		{"approve sign " + asked.ID + " --officer ", []string{"officer-1", "officer-2"}, false},
 		{"approve list --state p", []string{"pending"}, false},
 		{"sign f --key ", []string{"document"}, false},
-		{"doctor --member ", []string{"alpha", "beta"}, false},
+		{"doctor --hsm ", []string{"alpha", "beta"}, false},
 	} {
 		words := strings.Split(tc.typed, " ")
 		at := len(words) - 1
@@ -165,19 +165,19 @@ func TestCompletionOfNames(t *testing.T) {
 	// On a terminal a waiting command says for what, on a line that is gone at its end.
 	if script, err := exec.LookPath("script"); err == nil {
 		typescript := filepath.Join(t.TempDir(), "typescript")
-		c := exec.Command(script, "-qec", program.Chancery+" hsm verify --json --dir "+s.Dir+" 2>"+filepath.Join(t.TempDir(), "piped"),
+		c := exec.Command(script, "-qec", program.Chancery+" hsm check --json --dir "+s.Dir+" 2>"+filepath.Join(t.TempDir(), "piped"),
 			typescript)
 		out, err := c.CombinedOutput()
 		if err != nil || strings.Contains(string(out), "checking every key") {
-			t.Errorf("hsm verify with standard error in a file: %v\n%q", err, out)
+			t.Errorf("hsm check with standard error in a file: %v\n%q", err, out)
 		}
 
-		c = exec.Command(script, "-qec", program.Chancery+" hsm verify --dir "+s.Dir, typescript)
+		c = exec.Command(script, "-qec", program.Chancery+" hsm check --dir "+s.Dir, typescript)
 		c.Env = append(os.Environ(), "TERM=xterm")
 		out, err = c.CombinedOutput()
 		if text := string(out); err != nil || !strings.Contains(text, "\r\x1b[K\rchecking every key on every HSM … 0s") ||
 			!strings.Contains(text, "\r\x1b[Klooked at") {
-			t.Errorf("hsm verify on a terminal = %v, want its progress drawn and then cleared:\n%q", err, out)
+			t.Errorf("hsm check on a terminal = %v, want its progress drawn and then cleared:\n%q", err, out)
 		}
 	}
 	text := s.Read("chancery.yaml")

@@ -90,8 +90,8 @@ func TestHSMLife(whole *testing.T) {
 		if out := cli.Approve(issue, "hsm", "add", "gamma"); !strings.Contains(out, "passed its key proof") {
 			t.Errorf("result of adding: %s", out)
 		}
-		if out := cli.Run(0, "hsm", "info", "gamma"); !strings.Contains(out, "up") || !strings.Contains(out, m.TokenLabel) {
-			t.Errorf("hsm info must show gamma as up, with its label:\n%s", out)
+		if out := cli.Run(0, "hsm", "show", "gamma"); !strings.Contains(out, "up") || !strings.Contains(out, m.TokenLabel) {
+			t.Errorf("hsm show must show gamma as up, with its label:\n%s", out)
 		}
 		cli.Run(1, "hsm", "add", "gamma") // it is there
 	})
@@ -103,7 +103,7 @@ func TestHSMLife(whole *testing.T) {
 		cli.Run(0, "hsm", "fence", "beta", "--reason", "looks odd")
 		cli.Run(1, "hsm", "admit", "nobody")
 		issue()
-		cli.Run(0, "hsm", "verify")
+		cli.Run(0, "hsm", "check")
 		cli.Run(0, "hsm", "admit", "beta")
 		cli.Run(2, "hsm", "remove", "gamma", "extra")
 		if out := cli.Run(1, "hsm", "remove", "gamma"); !strings.Contains(out, "drain or fence it first") {
@@ -129,7 +129,7 @@ func TestHSMLife(whole *testing.T) {
 			t.Fatalf("generating a key with pkcs11-tool: %v\n%s", err, out)
 		}
 
-		adopt := []string{"key", "adopt", "old", "--member", "alpha", "--cka-id", "0badc0de", "--purpose", "document", "--algorithm",
+		adopt := []string{"key", "adopt", "old", "--hsm", "alpha", "--cka-id", "0badc0de", "--purpose", "document", "--algorithm",
 			"P-256"}
 		var report struct{ Weak []string }
 		if err := json.Unmarshal([]byte(cli.Run(0, append(adopt, "--dry-run")...)), &report); err != nil || len(report.Weak) == 0 {
@@ -212,7 +212,7 @@ func TestHSMLife(whole *testing.T) {
 					cli.Run(0, append([]string{"hsm", "share", name}, cli.Officer(officer)...)...)
 				}
 			}
-		}, "key", "generate", "shared")
+		}, "key", "create", "shared")
 
 		cli.Run(0, "sign", doc, "--key", "shared", "--out", doc+".3")
 	})
@@ -370,7 +370,7 @@ func wrapForImport(s *site.Site) []string {
 	t := s.T
 	dir := t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }
-	session := s.Command(0, "key", "import-session", "--member", "alpha", "--out", in("wrap.pem"))
+	session := s.Command(0, "key", "import-session", "--hsm", "alpha", "--out", in("wrap.pem"))
 	id, _, _ := strings.Cut(strings.TrimPrefix(session, "session "), " ")
 
 	openssl := func(args ...string) {

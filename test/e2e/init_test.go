@@ -144,7 +144,7 @@ func TestInitBuildsTheSafeCA(whole *testing.T) {
 	t.Step("ada runs the CA, and nobody has voted", func() {
 		p.serve()
 		p.asAda(0, "cert", "issue", "www.example.lab", "--out", p.path("www"))
-		p.asAda(0, "service-account", "new-token", "reader", "--role", "auditor", "--out", p.path("reader.token"))
+		p.asAda(0, "service-account", "create", "reader", "--role", "auditor", "--out", p.path("reader.token"))
 		expect.Equal(t, "the findings", p.findings(), nil)
 		expect.Equal(t, "the grants of officers", p.verify(), 0)
 	})
@@ -166,8 +166,8 @@ func TestInitBuildsTheSafeCA(whole *testing.T) {
 	})
 
 	t.Step("the first backup can be rehearsed", func() {
-		out := p.local(0, append([]string{"hsm", "rehearse", "--config", p.Config, "--manifest", p.path("manifests")}, ledger...)...)
-		expect.Contains(t, "hsm rehearse", out, "can be fully restored")
+		out := p.local(0, append([]string{"backup", "verify", "--config", p.Config, "--manifest", p.path("manifests")}, ledger...)...)
+		expect.Contains(t, "backup verify", out, "can be fully restored")
 	})
 
 	for _, manifests := range []string{"manifests", "later"} {
@@ -178,7 +178,7 @@ func TestInitBuildsTheSafeCA(whole *testing.T) {
 
 	t.Step("the backup token replaces both HSMs", func() {
 		p.ConfigureHSMs(p.tokens["far"])
-		replace := append([]string{"hsm", "replace", "--config", p.Config, "--member", "far"}, ledger...)
+		replace := append([]string{"recover", "replace-hsms", "--config", p.Config, "--hsm", "far"}, ledger...)
 		said := p.local(0, append(replace, "--request", p.path("replace.json"))...)
 		p.signFile(p.path("replace.json"))
 		p.local(0, append(replace, "--warrant", p.path("replace.json"))...)
@@ -210,7 +210,7 @@ func restoreFounded(whole *testing.T, t testing.TB, old *founded, manifests stri
 	}
 
 	oldest := must1(filepath.Glob(filepath.Join(manifests, "*.manifest.json")))[0]
-	restore := append([]string{"hsm", "restore", "--manifest", oldest}, ledger...)
+	restore := append([]string{"recover", "from-manifest", "--manifest", oldest}, ledger...)
 	p.local(0, append(restore, "--request", p.path("restore.json"))...)
 	p.signFile(p.path("restore.json"))
 	p.local(0, append(restore, "--warrant", p.path("restore.json"), "--config", p.Config, "--admin-token", p.path("admin.token"))...)

@@ -62,7 +62,7 @@ func TestKeysMoveToAnotherServer(whole *testing.T) {
 	}
 
 	t.Step("each version of an encryption key decrypts there what it encrypted here", func() {
-		from.Decided("key", "generate", "orders", "--purpose", "encryption")
+		from.Decided("key", "create", "orders", "--purpose", "encryption")
 		from.Command(0, "encrypt", from.TempFile("a", "one"), "--key", "orders", "--out", in("one.sealed"))
 		from.Decided("key", "rotate", "orders")
 		from.Command(0, "encrypt", from.TempFile("b", "two"), "--key", "orders", "--out", in("two.sealed"))
@@ -112,7 +112,7 @@ func TestKeysMoveToAnotherServer(whole *testing.T) {
 		}
 	})
 	t.Step("a decryption key moves", func() {
-		from.Decided("key", "generate", "inbox", "--purpose", "decrypt", "--algorithm", "RSA-OAEP-2048")
+		from.Decided("key", "create", "inbox", "--purpose", "decrypt", "--algorithm", "RSA-OAEP-2048")
 		move("inbox", "inbox", "--purpose", "decrypt", "--public-key", publicKey("inbox"))
 	})
 	t.Step("the key of a CA moves only with the setting, and that of checkpoints never", func() {

@@ -80,7 +80,7 @@ func TestKeysRotate(whole *testing.T) {
 	first, second := s.TempFile("first.txt", "one"), s.TempFile("second.txt", "two")
 
 	t.Step("the new version signs under the name, identity and policy of the key", func() {
-		decided("key generate release --purpose code")
+		decided("key create release --purpose code")
 		s.PutInForce(map[string]string{"signing/release": `{"total": 3}`})
 		says(0, "sign "+first+" --key release")
 
@@ -111,8 +111,8 @@ func TestKeysRotate(whole *testing.T) {
 		if out, code := s.Try("sign", s.TempFile("fourth.txt", "four"), "--key", "release"); code == 0 {
 			t.Errorf("the rotation has reset the limit: %s", out)
 		}
-		says(0, "key activity release", "admin-token sign 3")
-		says(0, "key activity issuing --csv", "key:release.v2,certificate,1,")
+		says(0, "audit list --summary --key release", "admin-token sign 3")
+		says(0, "audit list --summary --key issuing --csv", "key:release.v2,certificate,1,")
 	})
 	t.Step("an old version is retired before it is destroyed, which revokes its certificate", func() {
 		out, _ := s.Try("key", "destroy", "release")
@@ -142,7 +142,7 @@ func TestKeysRotate(whole *testing.T) {
 		says(0, "key disable issuing --dry-run", "signs no certificates", "CRL")
 	})
 	t.Step("an OpenPGP key exports its prepared versions", func() {
-		decided("key generate packages --purpose openpgp")
+		decided("key create packages --purpose openpgp")
 		one := signingKey("packages").OpenPGP
 		decided("key rotate packages --ahead 1")
 		two := signingKey("packages").OpenPGP
@@ -156,7 +156,7 @@ func TestKeysRotate(whole *testing.T) {
 		says(0, "sign "+first+" --key packages --format openpgp")
 	})
 	t.Step("an agent with the earlier public key gets no signature", func() {
-		decided("key generate tls --purpose digest")
+		decided("key create tls --purpose digest")
 		request := signapi.DigestRequest{Key: "tls", Hash: "sha256", Digest: make([]byte, 32), SPKI: signingKey("tls").SPKI}
 		must1(s.API(s.Client(), s.Token(), "POST", "/api/v1/sign/digest", request, &struct{}{}))
 		decided("key rotate tls")
@@ -164,16 +164,16 @@ func TestKeysRotate(whole *testing.T) {
 			t.Errorf("signing for the earlier public key: status %d, want a refusal", status)
 		}
 	})
-	t.Step("key verify refuses another file, and a retired version", func() {
+	t.Step("verify --key refuses another file, and a retired version", func() {
 		digest := sha256.Sum256([]byte("one"))
-		signature := " --signature " + s.TempFile("one.sig", string(must1(digestKey{site: s, name: "tls"}.Sign(nil, digest[:], nil))))
+		signature := " --sig " + s.TempFile("one.sig", string(must1(digestKey{site: s, name: "tls"}.Sign(nil, digest[:], nil))))
 		decided("key rotate tls --hsm alpha")
-		says(0, "key verify tls "+first+signature, "version 2")
+		says(0, "verify --key tls "+first+signature, "version 2")
 		inVault := "vault:v2:" + base64.StdEncoding.EncodeToString([]byte(s.ReadFile(strings.Fields(signature)[1])))
 		says(0, "verify "+first+" --key tls --json --sig "+s.TempFile("one.txt", inVault), `"version"`)
-		says(7, "key verify tls "+second+signature, "not a signature of key tls")
+		says(7, "verify --key tls "+second+signature, "not a signature of key tls")
 		decided("key retire tls --version 2")
-		says(7, "key verify tls "+first+signature, "that version is retired")
+		says(7, "verify --key tls "+first+signature, "that version is retired")
 	})
 	t.Step("the API brings a key back to all HSMs", func() {
 		var asked adminapi.Approval
@@ -190,7 +190,7 @@ func TestKeysRotate(whole *testing.T) {
 		}
 	})
 	t.Step("a new version inherits a certificate once, so that a revocation lasts", func() {
-		decided("key generate modules --purpose digest")
+		decided("key create modules --purpose digest")
 		public := must1(x509.ParsePKIXPublicKey(must1(certfile.OnlyBlock([]byte(signingKey("modules").PublicKey), "PUBLIC KEY"))))
 		template := &x509.CertificateRequest{Subject: pkix.Name{CommonName: "Modules"}}
 		der := must1(x509.CreateCertificateRequest(rand.Reader, template, digestKey{s, "modules", public}))
@@ -205,14 +205,14 @@ func TestKeysRotate(whole *testing.T) {
 		if inherited.Subject.CommonName != "Modules" || inherited.NotAfter.Format(time.RFC3339) != end {
 			t.Errorf("the certificate is for %s until %s, want Modules until %s", inherited.Subject, inherited.NotAfter, end)
 		}
-		says(0, "cert revoke "+serialIn(s.T, s.TempFile("inherited.pem", chain))+" --reason superseded")
+		says(0, "cert revoke "+serialIn(s.T, s.TempFile("inherited.pem", chain))+" --cause superseded")
 		if chain := signingKey("modules").Chain; chain != "" {
 			t.Errorf("the revoked certificate was issued again:\n%s", chain)
 		}
 	})
 	policies := whole.TempDir()
 	t.Step("the name of an encryption key means version 1, and a new policy restarts the waiting time", func() {
-		decided("key generate cards --purpose encryption")
+		decided("key create cards --purpose encryption")
 		decided("key rotate cards")
 		says(0, "key show cards", "version 1; current is 2")
 		says(0, "key show cards.v2", "version 2; current is 2")
@@ -232,7 +232,7 @@ func TestKeysRotate(whole *testing.T) {
 		}
 	})
 	t.Step("a schedule needs no further vote, and survives a jump of the clock", func() {
-		decided("key generate orders --purpose encryption")
+		decided("key create orders --purpose encryption")
 		decided("key rotate orders --every 20d --ahead 2")
 		says(0, "key rotate orders --every 20d", "Nothing to do")
 
@@ -249,12 +249,12 @@ func TestKeysRotate(whole *testing.T) {
 
 		turn(19, 1)
 		turn(41, 3)
-		says(0, "seal "+first+" --key orders --out "+sealed)
+		says(0, "encrypt "+first+" --key orders --out "+sealed)
 		out, _ := s.Try("status")
 		expect.Contains(t, "status: output", out, "key rotate orders --ahead")
 
 		turn(0, 1)
-		says(0, "open "+sealed+" --out -", "one")
+		says(0, "decrypt "+sealed+" --out -", "one")
 	})
 	t.Step("the ledger verifies, and self-tests are not uses", func() {
 		var r activity.Report
@@ -276,7 +276,7 @@ func TestUsesAreCountedOnce(t *testing.T) {
 	s := site.NewOn(t, database)
 	s.Start()
 	s.AnotherNode("second").Start()
-	s.Decided("key", "generate", "orders", "--purpose", "encryption")
+	s.Decided("key", "create", "orders", "--purpose", "encryption")
 
 	const uses = 150
 	client, request := s.Client(), kmsapi.Request{Key: "orders", Plaintext: []byte("text")}

@@ -47,16 +47,16 @@ func newLifetime(t *testing.T) *lifetime {
 	l.Start()
 	l.firstRoot = site.Certificate(t, filepath.Join(l.Dir, "root.pem"))
 	for name, purpose := range map[string]string{"responder": "ocsp", "stamps": "timestamp", "orders": "sealing"} {
-		l.Decided("key", "generate", name, "--purpose", purpose)
+		l.Decided("key", "create", name, "--purpose", purpose)
 	}
 
 	l.PutInForce(map[string]string{"issuers/issuing": `{"ocsp": {"enabled": true, "key": "responder"}}`})
 	l.token = filepath.Join(l.dir, "token")
-	l.Command(0, "machine", "new-token", "shop", "--lifetime", "8760h", "--out", l.token,
+	l.Command(0, "service-account", "create", "shop", "--valid-for", "8760h", "--out", l.token,
 		"--role", "registration-officer,issuer=issuing", "--role", "signer", "--role", "sealer", "--role", "opener")
 	l.http01 = site.NewResponder(t, l.Challenge)
 	l.account = l.AcmeClient()
-	l.asProgram("seal", l.TempFile("orders.txt", "the first order"), "--key", "orders", "--out", filepath.Join(l.dir, "first.sealed"))
+	l.asProgram("encrypt", l.TempFile("orders.txt", "the first order"), "--key", "orders", "--out", filepath.Join(l.dir, "first.sealed"))
 	return l
 }
 
@@ -209,8 +209,8 @@ func (l *lifetime) allClientsWork() {
 
 	notes := l.TempFile("notes.txt", l.Now().String())
 	l.asProgram("sign", notes, "--timestamp")
-	l.Command(0, "verify", notes, "--trust", l.TempFile("roots.pem", string(l.Published("/roots.pem"))))
-	if got := l.asProgram("open", filepath.Join(l.dir, "first.sealed"), "--out", "-"); got != "the first order" {
+	l.Command(0, "verify", notes, "--roots", l.TempFile("roots.pem", string(l.Published("/roots.pem"))))
+	if got := l.asProgram("decrypt", filepath.Join(l.dir, "first.sealed"), "--out", "-"); got != "the first order" {
 		l.T.Errorf("the first ciphertext opens as %q", got)
 	}
 }
@@ -269,7 +269,7 @@ func TestTwentyFiveYearsWithoutOfficers(t *testing.T) {
 		}
 	}
 	await.Until(t, "the server has a certificate again", func() bool { return strings.Count(l.Read("root.pem"), "BEGIN") == 2 })
-	l.Decided("machine", "renew", "shop")
+	l.Decided("service-account", "renew", "shop")
 	l.allClientsWork()
 	l.Command(0, "status")
 	l.AuditVerify()
@@ -279,7 +279,7 @@ func TestTwentyFiveYearsWithoutOfficers(t *testing.T) {
 func TestTheRequestForASuccessor(t *testing.T) {
 	t.Parallel()
 	l := newLifetime(t)
-	l.Command(0, "machine", "revoke", "shop", "--reason", "it would lose its access")
+	l.Command(0, "service-account", "revoke", "shop", "--reason", "it would lose its access")
 	l.restartAt(l.born.AddDate(4, 0, 0))
 	first := l.waiting()
 	l.restartAt(l.Now().Add(day))
@@ -334,7 +334,7 @@ func TestCertificatesThatNoVoteRenews(t *testing.T) {
 	l := newLifetime(t)
 	client := filepath.Join(l.dir, "client")
 	l.Command(0, "cert", "issue", "app.lab.internal", "--profile", "tls-client", "--out", client)
-	l.Command(0, "machine", "add-certificate", "app", "--cert", client+".pem", "--role", "signer", "--lifetime", "8760h")
+	l.Command(0, "service-account", "add-certificate", "app", "--cert", client+".pem", "--role", "signer", "--valid-for", "8760h")
 	l.Approve(l.Waiting("ceremony", "run", l.TempFile("lab.yaml",
 		"ceremony: Lab\nsteps:\n- intermediate: {name: lab, issuer: root, subject: {CN: Lab}, permit: ['dns:lab.internal']}\n")))
 	l.PutInForce(map[string]string{"server/server": `{"issuer": "lab"}`})

@@ -37,7 +37,7 @@ func TestLoginInTheBrowser(t *testing.T) {
 	line := site.CommandLine{T: t, S: s}
 	b := site.NewBrowser(t)
 	b.Authenticator(webauthn.AuthenticatorTransportInternal)
-	b.Admitted(line, site.LinkIn(t, line.Run(0, "officer", "invite", "ada", "--role", "administrator", "--role", "registration-officer")))
+	b.Admitted(line, site.LinkIn(t, line.Run(0, "people", "invite", "ada", "--role", "administrator", "--role", "registration-officer")))
 	b.SignIn(site.ConsoleURL(s))
 
 	env := []string{"CHANCERY_CONFIG_DIR=" + t.TempDir()}
@@ -70,7 +70,7 @@ func TestLoginInTheBrowser(t *testing.T) {
 	run(0, "", program.Chancery, "cert", "issue", "www.example.org", "--out", filepath.Join(t.TempDir(), "www"))
 	run(4, "lacks the permission", program.Chancery, "key", "disable", "issuing", "--reason", "not her role")
 
-	id := regexp.MustCompile(`[0-9a-f]{16,}`).FindString(run(5, "waits for", program.Chancery, "key", "generate", "hers"))
+	id := regexp.MustCompile(`[0-9a-f]{16,}`).FindString(run(5, "waits for", program.Chancery, "key", "create", "hers"))
 	token := strings.TrimSpace(run(0, "chl_", program.Chancery, "context", "token"))
 	run(4, "cannot vote", program.Chancery,
 		append([]string{"approve", "sign", id, "--token-file", s.TempFile("token", token)}, line.Officer("officer-1")...)...)
@@ -85,7 +85,7 @@ func TestLoginInTheBrowser(t *testing.T) {
 	}
 	run(4, "revoked", program.Chancery, "whoami", "--token-file", s.TempFile("token", token))
 	run(0, "(this one)", program.Chancery, "logins", "list")
-	s.Decided("officer", "remove", "ada")
+	s.Decided("people", "remove", "ada")
 	run(4, "log in again", program.Chancery, "cert", "list")
 	run(0, "Logged out", program.Chancery, "logout")
 
@@ -99,7 +99,7 @@ func TestLoginInTheBrowser(t *testing.T) {
 // loginThing is a person's login at the command line. It is started on one node, and confirmed on the other.
 func (p *past) loginThing() thing {
 	tokens, ids := map[string]string{}, map[string]string{}
-	p.Decided("officer", "add", "lee", "--public", newOfficer(p.Site, "lee"), "--role", "auditor")
+	p.Decided("people", "add", "lee", "--public-key", newOfficer(p.Site, "lee"), "--role", "auditor")
 	return thing{
 		kind: "command-line login", covers: []string{"command-line logins"}, id: ids,
 		create: func(name string) {

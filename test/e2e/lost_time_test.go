@@ -53,7 +53,7 @@ func TestAttack_AUD_04_forgedJournal(t *testing.T) {
 		p.PutInForce(map[string]string{"sealing/orders": approved})
 		p.Generate("swapped", "digest", "P-256")
 		ours = p.app.Do("GetPublicKey", toSign("swapped")).PublicKey
-		unsigned = p.Asked("key", "generate", "unsigned", "--purpose", "digest", "--algorithm", "P-256")
+		unsigned = p.Asked("key", "create", "unsigned", "--purpose", "digest", "--algorithm", "P-256")
 		p.Approve(unsigned)
 		p.happen(p.signingKey)
 	})
@@ -126,7 +126,7 @@ func TestAttack_AUD_04_changedWords(t *testing.T) {
 	})
 
 	honest := filepath.Join(t.TempDir(), "request.json")
-	p.Command(0, "audit", "recover", "--config", p.OverlayFile, "--request", honest, "--reason", "the disk died")
+	p.Command(0, "recover", "audit-log-only", "--config", p.OverlayFile, "--request", honest, "--reason", "the disk died")
 
 	for want, change := range map[string]func(*admin.RecoverParameters){
 		`does not tell the officers "sealing orders`: func(d *admin.RecoverParameters) {
@@ -158,7 +158,7 @@ func TestAttack_AUD_04_changedWords(t *testing.T) {
 		p.Check(w.Save(changed))
 
 		p.signFile(changed)
-		if out := p.Command(4, "audit", "recover", "--config", p.OverlayFile, "--warrant", changed); !strings.Contains(out, want) {
+		if out := p.Command(4, "recover", "audit-log-only", "--config", p.OverlayFile, "--warrant", changed); !strings.Contains(out, want) {
 			t.Errorf("the refusal lacks %q:\n%s", want, out)
 		}
 	}
@@ -175,7 +175,7 @@ func TestP12OldDecisionJournal(t *testing.T) {
 	path := p.withinLostTime(func() { p.happen(p.disabling()) })
 	request := func() string {
 		file := filepath.Join(t.TempDir(), "request.json")
-		return p.Command(0, "audit", "recover", "--config", p.OverlayFile, "--request", file, "--reason", "the disk died")
+		return p.Command(0, "recover", "audit-log-only", "--config", p.OverlayFile, "--request", file, "--reason", "the disk died")
 	}
 	if said := request(); strings.Contains(said, "WARNING") {
 		t.Errorf("with the whole journal:\n%s", said)
@@ -209,11 +209,11 @@ func TestP12WithoutDecisionJournal(t *testing.T) {
 	if said := p.recover(); !strings.Contains(said, "there is no decision journal") {
 		t.Errorf("the request does not warn:\n%s", said)
 	}
-	if out := p.Command(7, "hsm", "verify"); !strings.Contains(out, "orders.v2") || strings.Contains(out, "destroy") {
-		t.Errorf("hsm verify:\n%s", out)
+	if out := p.Command(7, "hsm", "check"); !strings.Contains(out, "orders.v2") || strings.Contains(out, "destroy") {
+		t.Errorf("hsm check:\n%s", out)
 	}
 
-	id := p.Asked("sealing", "rotate", "orders")
+	id := p.Asked("key", "rotate", "orders")
 	for _, officer := range []string{"officer-1", "officer-2"} {
 		p.Command(0, append([]string{"approve", "sign", id}, site.CommandLine{T: t, S: p.Site}.Officer(officer)...)...)
 	}
@@ -251,7 +251,7 @@ func TestP12AdoptedCAs(t *testing.T) {
 		old.adoptKey(p.Site)
 		p.Decided("ca", "adopt", "corp", "--cert", old.in("ca.pem"), "--crl", old.in("crl.pem"))
 		lost = crl()
-		p.Decided("key", "generate", "inner", "--purpose", "issuer", "--subject", "O=Corp,CN=Inner CA")
+		p.Decided("key", "create", "inner", "--purpose", "issuer", "--subject", "O=Corp,CN=Inner CA")
 		for _, root := range []*oldCA{first, second} {
 			p.Command(0, "ca", "csr", "inner", "--out", root.in("inner.csr"))
 			root.ca("-in", root.in("inner.csr"), "-extensions", "below", "-notext", "-out", root.in("inner.pem"))

@@ -78,12 +78,12 @@ func TestNodes(t *testing.T) {
 	await.Until(t, "the first node knows that the member is admitted", func() bool {
 		return !strings.Contains(ca.Run(0, "hsm", "list"), "drained")
 	})
-	ca.Approve(nil, "key", "generate", "shared", "--purpose", "document")
+	ca.Approve(nil, "key", "create", "shared", "--purpose", "document")
 	await.Until(t, "the second node can use the new key", func() bool {
 		return strings.Contains(cb.Run(0, "key", "list"), "shared") && strings.Contains(cb.Run(0, "key", "show", "shared"), "usable")
 	})
 	// The officers change on one node; the workers of the other are told, too.
-	ca.Approve(nil, "officer", "add", "officer-3", "--public", newOfficer(a, "officer-3"), "--role", "crypto-officer")
+	ca.Approve(nil, "people", "add", "officer-3", "--public-key", newOfficer(a, "officer-3"), "--role", "crypto-officer")
 	await.Until(t, "all workers know the new officer", func() bool {
 		for _, known := range append(userLists(a), userLists(b)...) {
 			if strings.Count(known, "\n") != 2 {
@@ -97,7 +97,7 @@ func TestNodes(t *testing.T) {
 	write(t, policies, "lab.json",
 		[]byte(`{"keys": ["P-256"], "validity": "1d", "names": {"kinds": ["dns"]}, "key_usage": ["digitalSignature"], "issuers": ["lab"]}`))
 	write(t, policies, "lab.yaml", []byte("ceremony: Lab\nsteps:\n- intermediate: {name: lab, issuer: root, subject: {CN: Lab}}\n"))
-	ca.Approve(nil, "profile", "activate", "lab", "--file", filepath.Join(policies, "lab.json"))
+	ca.Approve(nil, "policy", "edit", "profile", "lab", "--file", filepath.Join(policies, "lab.json"))
 	a.Approve(a.Waiting("ceremony", "run", filepath.Join(policies, "lab.yaml")))
 	await.Until(t, "the second node issues with the new profile", func() bool {
 		csr, err := site.NewCSR("lab.example.lab")
@@ -108,7 +108,7 @@ func TestNodes(t *testing.T) {
 		return err == nil
 	})
 	// An act on one node while the other is running one: they wait for each other.
-	cb.Approve(func() { ca.Run(0, "hsm", "verify") }, "key", "destroy", "shared")
+	cb.Approve(func() { ca.Run(0, "hsm", "check") }, "key", "destroy", "shared")
 	await.Until(t, "the first node knows that the key is destroyed", func() bool {
 		return strings.Contains(ca.Run(0, "key", "list"), "destroyed")
 	})

@@ -43,7 +43,7 @@ func TestOCSP(t *testing.T) {
 		!strings.Contains(out, "chancery key create ocsp-issuing --purpose ocsp") {
 		t.Errorf("without the key, exit code %d:\n%s", code, out)
 	}
-	s.Decided("key", "generate", "ocsp-issuing", "--purpose", "ocsp", "--algorithm", "P-256")
+	s.Decided("key", "create", "ocsp-issuing", "--purpose", "ocsp", "--algorithm", "P-256")
 	await.Until(s.T, "both certificates are counted", func() bool {
 		return strings.Contains(s.Command(0, append(apply, "--plan")...), "OCSP of issuing: 2 valid certificates")
 	})

@@ -19,8 +19,8 @@ import (
 func newOfficer(s *site.Site, name string) (public string) {
 	s.T.Helper()
 	file := filepath.Join(s.Dir, "officers", name+".pem")
-	if out, code := program.Run(s.T, nil, program.Chancery, "officer", "new", name, "--out", file); code != 0 {
-		s.T.Fatalf("officer new: %d\n%s", code, out)
+	if out, code := program.Run(s.T, nil, program.Chancery, "people", "new-key", name, "--out", file); code != 0 {
+		s.T.Fatalf("people new-key: %d\n%s", code, out)
 	}
 	return file + ".pub"
 }
@@ -109,7 +109,7 @@ func TestHSM11OfficersChange(whole *testing.T) {
 	var old string
 	t.Step("an officer joins", func() {
 		count(1)
-		decided(ask("officer", "add", "officer-3", "--public", newOfficer(s, "officer-3"), "--role", "crypto-officer"), "officer-1",
+		decided(ask("people", "add", "officer-3", "--public-key", newOfficer(s, "officer-3"), "--role", "crypto-officer"), "officer-1",
 			"officer-2")
 		count(2)
 		old = filepath.Join(t.TempDir(), "old.db")
@@ -120,13 +120,13 @@ func TestHSM11OfficersChange(whole *testing.T) {
 
 	t.Step("the votes of an officer who left are void", func() {
 		// officer-2 leaves; what he signed before is worth nothing after.
-		waits := ask("key", "generate", "one", "--purpose", "document", "--algorithm", "P-256")
+		waits := ask("key", "create", "one", "--purpose", "document", "--algorithm", "P-256")
 		sign(0, waits, "officer-2")
-		decided(ask("officer", "remove", "officer-2"), "officer-1", "officer-3")
+		decided(ask("people", "remove", "officer-2"), "officer-1", "officer-3")
 		count(3)
 		becomes(waits, "cancelled")
 
-		next := ask("key", "generate", "two", "--purpose", "document", "--algorithm", "P-256")
+		next := ask("key", "create", "two", "--purpose", "document", "--algorithm", "P-256")
 		if out, code := program.Run(t, nil, program.Chancery,
 			append([]string{"approve", "sign", next, "--dir", s.Dir}, c.Officer("officer-2")...)...); code == 0 {
 			t.Errorf("ATTACK WORKED: who left approves: %s", out)
@@ -174,7 +174,7 @@ func TestHSM11OfficersChange(whole *testing.T) {
 	t.Step("earlier officers cannot recover an older database", func() {
 		site.CopyDatabase(t, old, filepath.Join(s.Dir, "chancery.db"))
 		request := filepath.Join(t.TempDir(), "request.json")
-		c.Run(0, "audit", "recover", "--request", request, "--reason", "an old backup")
+		c.Run(0, "recover", "audit-log-only", "--request", request, "--reason", "an old backup")
 		if out, code := program.Run(t, nil, program.Chancery,
 			append([]string{"approve", "sign", "--file", request}, c.Officer("officer-2")...)...); code != 4 {
 			t.Errorf("ATTACK WORKED: who left signs the recovery: %s", out)
@@ -184,7 +184,7 @@ func TestHSM11OfficersChange(whole *testing.T) {
 		if err := os.Remove(filepath.Join(s.Dir, "journal", "intents.decisions")); err != nil {
 			t.Fatal(err)
 		}
-		if out := c.Run(7, "audit", "recover", "--request", request, "--reason", "an old backup"); !strings.Contains(out,
+		if out := c.Run(7, "recover", "audit-log-only", "--request", request, "--reason", "an old backup"); !strings.Contains(out,
 			"the officers changed in the lost entries") {
 			t.Errorf("a recovery that loses a change of the officers does not say so:\n%s", out)
 		}
@@ -194,7 +194,7 @@ func TestHSM11OfficersChange(whole *testing.T) {
 	t.Step("the right database continues", func() {
 		site.CopyDatabase(t, good, filepath.Join(s.Dir, "chancery.db"))
 		s.Start()
-		decided(ask("key", "generate", "three", "--purpose", "document", "--algorithm", "P-256"), "officer-1", "officer-3")
+		decided(ask("key", "create", "three", "--purpose", "document", "--algorithm", "P-256"), "officer-1", "officer-3")
 		count(3)
 		s.AuditVerify()
 	})

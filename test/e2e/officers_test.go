@@ -34,7 +34,7 @@ func TestOfficers(t *testing.T) {
 	s.Start()
 	line := site.CommandLine{T: t, S: s}
 	key := filepath.Join(t.TempDir(), "dan.pem")
-	program.Must(t, nil, program.Chancery, "officer", "new", "dan", "--out", key)
+	program.Must(t, nil, program.Chancery, "people", "new-key", "dan", "--out", key)
 	approve := func(id string, names ...string) {
 		t.Helper()
 		for _, name := range names {
@@ -42,7 +42,7 @@ func TestOfficers(t *testing.T) {
 			if name == "dan" {
 				file = key
 			}
-			line.Run(0, "approve", "sign", id, "--officer", name, "--key", file)
+			line.Run(0, "approve", "sign", id, "--officer", name, "--officer-key", file)
 		}
 	}
 	ask := func(args ...string) string {
@@ -56,10 +56,10 @@ func TestOfficers(t *testing.T) {
 			return strings.Contains(line.Run(0, "approve", "show", id), ", "+want)
 		})
 	}
-	earlier := ask("key", "generate", "earlier")
+	earlier := ask("key", "create", "earlier")
 	approve(earlier, "officer-1")
 
-	add := ask("officer", "add", "dan", "--public", key+".pub",
+	add := ask("people", "add", "dan", "--public-key", key+".pub",
 		"--role", "crypto-officer", "--role", "administrator", "--reason", "the new colleague")
 	if out := line.Run(0, "approve", "show", add); !strings.Contains(out, "roles of dan ") ||
 		!strings.Contains(out, "(not set) → crypto-officer administrator") ||
@@ -68,18 +68,18 @@ func TestOfficers(t *testing.T) {
 	}
 	approve(add, "officer-1", "officer-2")
 	state(add, "done")
-	list := line.Run(0, "officer", "list")
-	expect.Contains(t, "officer list: output", list, "roster version 1")
-	expect.Contains(t, "officer list: output", list, "dan")
+	list := line.Run(0, "people", "list")
+	expect.Contains(t, "people list: output", list, "roster version 1")
+	expect.Contains(t, "people list: output", list, "dan")
 
 	approve(earlier, "officer-2")
 	state(earlier, "done")
 
 	// Two of three now, in two groups that must both agree.
-	groups := ask("officer", "quorum", "--approvals", "2", "--group", "a=1:officer-1,officer-2", "--group", "b=1:dan")
+	groups := ask("people", "quorum", "--approvals", "2", "--group", "a=1:officer-1,officer-2", "--group", "b=1:dan")
 	approve(groups, "officer-1", "dan")
 	state(groups, "done")
-	made := ask("key", "generate", "made", "--reason", "contracts of 2027")
+	made := ask("key", "create", "made", "--reason", "contracts of 2027")
 	if out := line.Run(0, "approve", "show", made); !strings.Contains(out, "reason     contracts of 2027") {
 		t.Errorf("the officers do not see why:\n%s", out)
 	}
@@ -91,17 +91,17 @@ func TestOfficers(t *testing.T) {
 	state(made, "done")
 
 	// officer-2 leaves; what they signed before counts no more, nor does their key.
-	waits := ask("key", "generate", "waits")
+	waits := ask("key", "create", "waits")
 	approve(waits, "officer-2")
-	leave := ask("officer", "change", "--file", without(t, line, "officer-2"))
+	leave := ask("people", "change", "--file", without(t, line, "officer-2"))
 	approve(leave, "officer-1", "dan")
 	state(leave, "done")
 	state(waits, "cancelled")
-	again := ask("key", "generate", "again")
-	line.Run(4, "approve", "sign", again, "--officer", "officer-2", "--key", filepath.Join(s.Dir, "officers", "officer-2.pem"))
+	again := ask("key", "create", "again")
+	line.Run(4, "approve", "sign", again, "--officer", "officer-2", "--officer-key", filepath.Join(s.Dir, "officers", "officer-2.pem"))
 	approve(again, "officer-1", "dan")
 	state(again, "done")
-	if out := line.Run(2, "officer", "quorum", "--approvals", "1"); !strings.Contains(out, "quorum of 1") {
+	if out := line.Run(2, "people", "quorum", "--approvals", "1"); !strings.Contains(out, "quorum of 1") {
 		t.Errorf("a policy of one: %s", out)
 	}
 
@@ -109,8 +109,8 @@ func TestOfficers(t *testing.T) {
 	expect.Equal(t, "the ledger: Grants", s.AuditVerify().Grants, 6)
 	s.Kill()
 	s.Start()
-	if out := line.Run(0, "officer", "list"); !strings.Contains(out, "roster version 3") || strings.Contains(out, "officer-2") {
-		t.Errorf("after a restart officer list must have version 3, without officer-2:\n%s", out)
+	if out := line.Run(0, "people", "list"); !strings.Contains(out, "roster version 3") || strings.Contains(out, "officer-2") {
+		t.Errorf("after a restart people list must have version 3, without officer-2:\n%s", out)
 	}
 	s.AuditVerify()
 }
@@ -120,7 +120,7 @@ func without(t *testing.T, line site.CommandLine, name string) string {
 	t.Helper()
 
 	var v struct{ Roster map[string]any }
-	if err := json.Unmarshal([]byte(line.Run(0, "officer", "list", "--json")), &v); err != nil {
+	if err := json.Unmarshal([]byte(line.Run(0, "people", "list", "--json")), &v); err != nil {
 		t.Fatal(err)
 	}
 
@@ -169,7 +169,7 @@ func TestMachineToken(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	line.Run(0, "machine", "new-token", "build", "--role", "signer,key=document", "--out", file)
+	line.Run(0, "service-account", "create", "build", "--role", "signer,key=document", "--out", file)
 	with := []string{"--server", s.URL(""), "--roots", filepath.Join(s.Dir, "root.pem"), "--token-file", file}
 	as := func(want int, args ...string) string {
 		t.Helper()
@@ -187,7 +187,7 @@ func TestMachineToken(t *testing.T) {
 	as(0, "sign", doc)
 	as(4, "sign", doc, "--key", "other")
 	as(4, "key", "list")
-	as(4, "machine", "new-token", "more", "--role", "signer")
+	as(4, "service-account", "create", "more", "--role", "signer")
 
 	var list struct {
 		Machines []struct {
@@ -206,9 +206,9 @@ func TestMachineToken(t *testing.T) {
 		t.Fatal("the service accounts: the time of its last use is missing")
 	}
 
-	line.Run(0, "machine", "revoke", list.Machines[0].ID, "--reason", "test")
+	line.Run(0, "service-account", "revoke", list.Machines[0].ID, "--reason", "test")
 	as(4, "sign", doc)
-	expect.Contains(t, "machine list", line.Run(0, "machine", "list"), "revoked")
+	expect.Contains(t, "service-account list", line.Run(0, "service-account", "list"), "revoked")
 	s.AuditVerify()
 }
 
@@ -273,7 +273,7 @@ func TestAttack_WEB_10_ClientCertificates(whole *testing.T) {
 
 	var url string
 	t.Step("a registered certificate has its role", func() {
-		line.Run(0, "machine", "add-certificate", "robot", "--cert", only, "--role", "auditor")
+		line.Run(0, "service-account", "add-certificate", "robot", "--cert", only, "--role", "auditor")
 		url = "https://localhost" + port(addr)
 		with := []string{"--server", url, "--roots", filepath.Join(s.Dir, "root.pem"), "--client-cert", certFile, "--client-key", keyFile}
 		if out, code := program.Run(t, nil, program.Chancery, append([]string{"key", "list"}, with...)...); code != 0 ||
@@ -398,7 +398,7 @@ func TestAttack_WEB_10_ClientCertificates(whole *testing.T) {
 		}
 
 		if out, code := program.Run(t, nil, program.Chancery,
-			"machine", "add-certificate", "web", "--cert",
+			"service-account", "add-certificate", "web", "--cert",
 			save("server", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate[0]})),
 			"--role", "auditor", "--dir", s.Dir); code == 0 {
 			t.Errorf("a server's certificate was let in: %s", out)

@@ -72,7 +72,7 @@ func give(c site.CommandLine, names ...string) {
 
 func member(c site.CommandLine, name string) (m struct{ State, Why, Until string }) {
 	c.T.Helper()
-	if err := json.Unmarshal([]byte(c.Run(0, "hsm", "info", name, "--json")), &m); err != nil {
+	if err := json.Unmarshal([]byte(c.Run(0, "hsm", "show", name, "--json")), &m); err != nil {
 		c.T.Fatal(err)
 	}
 	return m
@@ -233,7 +233,7 @@ func TestOfflineRoot(whole *testing.T) {
 		}
 
 		cli.Run(0, "ceremony", "run", file, "--transcript", out)
-		text := program.Must(t, nil, program.Chancery, "ceremony", "verify", "--any-ledger", out)
+		text := program.Must(t, nil, program.Chancery, "audit", "verify", "--any-ledger", "--transcript", out)
 		if strings.Count(text, "signed by     officer-2") != 4 {
 			t.Errorf("the transcript must have 4 signatures of officer-2:\n%s", text)
 		}

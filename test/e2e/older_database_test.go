@@ -61,7 +61,7 @@ func TestPutBack(t *testing.T) {
 	if out := s.Command(1, "cert", "revoke", strings.ToUpper(lost.Serial)); !strings.Contains(out, "cert revoke FILE.pem") {
 		t.Errorf("what is to be done with a certificate that is not here:\n%s", out)
 	}
-	s.Command(0, "cert", "revoke", filepath.Join(dir, "lost.pem"), "--reason", "keyCompromise")
+	s.Command(0, "cert", "revoke", filepath.Join(dir, "lost.pem"), "--cause", "keyCompromise")
 	s.AwaitRevoked(lost.Serial)
 	var c struct {
 		Serial  string

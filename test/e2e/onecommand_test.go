@@ -14,7 +14,7 @@ import (
 	"chancery/test/kit/tier"
 )
 
-// TestOneCommandForEachTask uses the visible commands that have replaced hidden ones, and --reason where no officers are asked.
+// TestOneCommandForEachTask uses connect, key and audit list for tasks of several features, and --reason where no officers are asked.
 func TestOneCommandForEachTask(whole *testing.T) {
 	tier.Real(whole)
 	whole.Parallel()
@@ -41,14 +41,11 @@ func TestOneCommandForEachTask(whole *testing.T) {
 			return code == 0 && strings.Contains(out, "admin-token")
 		})
 
-		for _, same := range [][2][]string{
-			{{"key", "list", "--usable"}, {"encryption", "list"}},
-			{{"key", "show", "orders", "--usage"}, {"encryption", "show", "orders"}},
-			{{"audit", "list", "--key", "orders", "--summary", "--since", "7d", "--csv"}, {"key", "activity", "orders", "--csv"}},
-			{{"audit", "list", "--ciphertext", in("order.sealed")}, {"encryption", "trace", in("order.sealed")}},
-		} {
-			expect.Equal(t, strings.Join(same[0], " "), s.Command(0, same[0]...), s.Command(0, same[1]...))
-		}
+		expect.Contains(t, "the usable keys", s.Command(0, "key", "list", "--usable"), "orders")
+		expect.Contains(t, "the usage", s.Command(0, "key", "show", "orders", "--usage"), "version 1: key orders")
+		expect.Contains(t, "the summary", s.Command(0, "audit", "list", "--key", "orders", "--summary", "--since", "7d", "--csv"),
+			"api:admin-token,")
+		expect.Contains(t, "the uses of the file", s.Command(0, "audit", "list", "--ciphertext", in("order.sealed")), "data-key")
 		expect.Contains(t, "a filter", s.Command(2, "audit", "list", "--key", "orders", "--summary", "--op", "vote"), "--op")
 		expect.Contains(t, "a wrong signature",
 			s.Command(7, "verify", in("order.sealed"), "--key", "issuing", "--sig", in("order.sealed")), "not a signature of key issuing")

@@ -89,7 +89,7 @@ func TestDatabaseComesBack(t *testing.T) {
 
 	chain("running")
 	watcher := filepath.Join(t.TempDir(), "token") // unlike the admin token, it is checked in the database
-	s.Command(0, "machine", "new-token", "watcher", "--role", "auditor", "--out", watcher)
+	s.Command(0, "service-account", "create", "watcher", "--role", "auditor", "--out", watcher)
 	s.Command(0, "status", "--token-file", watcher)
 
 	trouble := func(what string) {

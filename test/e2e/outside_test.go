@@ -72,7 +72,7 @@ func TestChainsOfOthers(whole *testing.T) {
 			s.Decided("ca", "import", name, "--cert", root.in("both.pem"))
 		}
 
-		s.Decided("key", "generate", "inner", "--purpose", "issuer", "--subject", "O=Corp,CN=Inner CA")
+		s.Decided("key", "create", "inner", "--purpose", "issuer", "--subject", "O=Corp,CN=Inner CA")
 		certify("inner")
 		says(s.Command(0, "ca", "show", "inner"), "CN=Outer Root,O=Corp (external)")
 		says(s.Command(1, "ca", "revoke", "inner", "--cause", "cACompromise"), "signed by an external CA")
@@ -106,7 +106,7 @@ func TestChainsOfOthers(whole *testing.T) {
 
 	t.Step("slips at a renewal are refused, and wider limits are pointed out", func() {
 		says(s.Command(1, "ca", "sign", "mash", "--csr", csr, "--issuer", "root"), "it is the key of CA mesh")
-		for _, flag := range []string{"--permit", "--deny", "--validity"} {
+		for _, flag := range []string{"--permit", "--deny", "--valid-for"} {
 			says(s.Command(2, "ca", "sign", "mesh", "--csr", csr, flag, ""), flag+" has an empty value")
 		}
 		says(s.Command(1, "ca", "rotate", "mesh"), "the key of mesh is elsewhere")
@@ -117,7 +117,7 @@ func TestChainsOfOthers(whole *testing.T) {
 	})
 
 	t.Step("a renewal keeps its limits, and a revocation takes all its certificates", func() {
-		s.Decided("key", "generate", "ocsp-root", "--purpose", "ocsp")
+		s.Decided("key", "create", "ocsp-root", "--purpose", "ocsp")
 		s.PutInForce(map[string]string{"issuers/root": `{"ocsp": {"enabled": true, "key": "ocsp-root"}}`})
 		renewed := s.Decided("ca", "sign", "mesh", "--csr", csr)["serial"].(string)
 		says(s.Command(0, "ca", "show", "mesh"), renewed, "dns:mesh.test, uri:cluster.local\n", "other certificate")

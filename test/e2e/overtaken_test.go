@@ -29,7 +29,7 @@ func TestOlderPolicyRequestUndoesNothing(t *testing.T) {
 		}
 
 		for _, officer := range []string{"officer-1", "officer-2"} {
-			s.Try("approve", "sign", id, "--officer", officer, "--key", filepath.Join(s.Dir, "officers", officer+".pem"))
+			s.Try("approve", "sign", id, "--officer", officer, "--officer-key", filepath.Join(s.Dir, "officers", officer+".pem"))
 		}
 
 		await.Until(t, "the request has failed", func() bool {

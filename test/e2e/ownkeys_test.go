@@ -31,9 +31,9 @@ func TestOwnKeys(t *testing.T) {
 			t.Errorf("the CRL of %s is signed with %v, want %v", name, got, want)
 		}
 	}
-	p.Says(2, "only verify", "key", "generate", "old", "--algorithm", "RSA-2048-SHA1")
-	p.Act("key", "generate", "mine", "--purpose", "digest", "--algorithm", "RSA-2304-SHA384", "--members", "one")
-	p.Act("key", "generate", "code", "--purpose", "code", "--algorithm", "P-256-SHA512", "--members", "two")
+	p.Says(2, "only verify", "key", "create", "old", "--algorithm", "RSA-2048-SHA1")
+	p.Act("key", "create", "mine", "--purpose", "digest", "--algorithm", "RSA-2304-SHA384", "--hsm", "one")
+	p.Act("key", "create", "code", "--purpose", "code", "--algorithm", "P-256-SHA512", "--hsm", "two")
 	text := p.Write("text", "signed long ago")
 	p.Run(0, "sign", text, "--key", "code", "--out", file("text.p7s"))
 	openssl("cms -verify -binary -inform DER -in @text.p7s -content @text -CAfile @root.pem -purpose any")
@@ -44,8 +44,8 @@ func TestOwnKeys(t *testing.T) {
 	if out := p.Run(0, "key", "find", strings.ToUpper(p.Key("mine").ID[:12]), "--algorithm", "rsa"); strings.Count(out, "\n") != 2 {
 		t.Errorf("by its CKA_ID:\n%s", out)
 	}
-	p.Says(1, "no key matches", "key", "find", "mine", "--member", "two")
-	p.Says(0, "RSA-2304-SHA384", "key", "info", "mine")
+	p.Says(1, "no key matches", "key", "find", "mine", "--hsm", "two")
+	p.Says(0, "RSA-2304-SHA384", "key", "show", "mine")
 	p.Says(0, "CN=Chancery Root CA", "key", "attributes", "root")
 
 	// An export needs the officers and the SO PIN, whose line is added while the server runs.
@@ -71,9 +71,9 @@ func TestOwnKeys(t *testing.T) {
 	openssl(fmt.Sprintf("enc -d -id-aes256-wrap-pad -iv A65959A6 -K %x -in @body -out @mine.der", p.S.Read("aes")))
 	for _, hash := range []string{"sha1", "sha224", "sha384"} {
 		openssl("dgst -" + hash + " -sign @mine.der -keyform DER -out @sig @text")
-		p.Run(0, "key", "verify", "mine", text, "--signature", file("sig"), "--hash", hash)
+		p.Run(0, "verify", "--key", "mine", text, "--sig", file("sig"), "--hash", hash)
 	}
-	p.Run(7, "key", "verify", "mine", file("head"), "--signature", file("sig"))
+	p.Run(7, "verify", "--key", "mine", file("head"), "--sig", file("sig"))
 
 	// A device that cannot take copies says so, and keeps saying so.
 	odd := site.Played(lookalike.Kryoptic, "")(t, file("odd"))
@@ -84,5 +84,5 @@ func TestOwnKeys(t *testing.T) {
 		t.Errorf("it joined: %+v", shown)
 	}
 	p.Says(0, "replication: native", "hsm", "list")
-	p.Run(0, "hsm", "verify") // a drained member is no failure
+	p.Run(0, "hsm", "check") // a drained member is no failure
 }

@@ -49,7 +49,7 @@ func TestPostQuantum_WithoutAnHSM(t *testing.T) {
 
 	file := s.TempFile("pq.yaml", postQuantumCeremony(t))
 	generate := func(more ...string) []string {
-		return append([]string{"key", "generate", "k", "--algorithm", "ML-DSA-44"}, more...)
+		return append([]string{"key", "create", "k", "--algorithm", "ML-DSA-44"}, more...)
 	}
 	for says, args := range map[string][]string{
 		"it is missing on alpha, beta":            generate("--purpose", "code"),
@@ -126,7 +126,7 @@ func TestPostQuantum(whole *testing.T) {
 	t.Step("a backup token without ML-DSA is named before the vote", func() {
 		says(s.Command(0, "doctor"), "post-quantum: ML-DSA-44, ML-DSA-65, ML-DSA-87", "post-quantum: no ML-DSA")
 		s.Decided("hsm", "backup", "old", "--designate")
-		id := s.Asked("key", "generate", "early", "--purpose", "code", "--algorithm", "ML-DSA-44")
+		id := s.Asked("key", "create", "early", "--purpose", "code", "--algorithm", "ML-DSA-44")
 		says(s.Command(0, "approve", "show", id), "backup recipient old has no ML-DSA-44")
 		s.Command(0, "approve", "cancel", id)
 		s.Decided("hsm", "backup", "old", "--remove")
@@ -138,7 +138,7 @@ func TestPostQuantum(whole *testing.T) {
 		file := s.TempFile("pq.yaml", postQuantumCeremony(t))
 		says(s.RunCeremony(file), "HSM beta has no ML-DSA-87", "issuer ML-DSA-65")
 		transcript := strings.TrimSuffix(file, ".yaml") + ".transcript.json"
-		says(program.Must(t, nil, program.Chancery, "ceremony", "verify", "--any-ledger", transcript), "OK")
+		says(program.Must(t, nil, program.Chancery, "audit", "verify", "--any-ledger", "--transcript", transcript), "OK")
 		says(s.Command(0, "policy", "show", "provisioner", "default"), "example.lab", "tls-server-pq")
 		if !bytes.Equal(s.Published("/roots.pem"), classicalRoots) {
 			t.Error("/roots.pem has changed")
@@ -158,7 +158,7 @@ func TestPostQuantum(whole *testing.T) {
 		s.Command(0, "hsm", "drain", "alpha", "--reason", "the copy is to sign")
 		s.Command(0, "cert", "issue", "localhost", "--profile", "tls-server-pq", "--key-type", "ML-DSA-44", "--out", in("www"))
 		s.Command(0, "hsm", "admit", "alpha", "--reason", "back")
-		s.Command(0, "hsm", "verify")
+		s.Command(0, "hsm", "check")
 	})
 
 	t.Step("without its ML-DSA HSMs the node still serves all others", func() {
@@ -274,7 +274,7 @@ func TestPostQuantum(whole *testing.T) {
 
 		wrong := imported("theirs.key")
 		for _, officer := range []string{"officer-1", "officer-2"} {
-			s.Try("approve", "sign", wrong, "--officer", officer, "--key", filepath.Join(s.Dir, "officers", officer+".pem"))
+			s.Try("approve", "sign", wrong, "--officer", officer, "--officer-key", filepath.Join(s.Dir, "officers", officer+".pem"))
 		}
 
 		await.Until(t, "another key is refused", func() bool {
@@ -286,7 +286,7 @@ func TestPostQuantum(whole *testing.T) {
 	})
 
 	t.Step("the largest key is exported, and its rotation names the HSM that lacks it", func() {
-		s.Decided("key", "generate", "large", "--purpose", "document", "--algorithm", "ML-DSA-87")
+		s.Decided("key", "create", "large", "--purpose", "document", "--algorithm", "ML-DSA-87")
 		id := s.Asked("key", "export", "large", "--to", in("wrap.pem"))
 		s.Approve(id)
 		s.Command(0, "key", "export", "large", "--request", id, "--out", in("exported"))
@@ -302,7 +302,7 @@ func TestPostQuantum(whole *testing.T) {
 	})
 
 	t.Step("OpenSSL verifies CMS with a timestamp", func() {
-		s.Decided("key", "generate", "tsa-pq", "--purpose", "timestamp", "--algorithm", "ML-DSA-65")
+		s.Decided("key", "create", "tsa-pq", "--purpose", "timestamp", "--algorithm", "ML-DSA-65")
 		write(t, dir, "notes.txt", []byte("a file"))
 		s.Command(0, "sign", in("notes.txt"), "--key", "release", "--timestamp")
 		says(ssl("cms", "-verify", "-binary", "-inform", "DER", "-in", in("notes.txt.p7s"), "-content", in("notes.txt"),
@@ -335,11 +335,11 @@ func TestPostQuantum(whole *testing.T) {
 				"database: %s\nledger:\n  journal: %s\nhsm:\n  members:\n%s",
 			n.HTTPS, n.HTTP, port(n.HTTPS), port(n.HTTP), n.DatabaseURL, filepath.Join(n.Dir, "journal", "intents"), far))
 
-		restore := append([]string{"hsm", "restore"}, ledger...)
+		restore := append([]string{"recover", "from-manifest"}, ledger...)
 		program.Must(t, nil, program.Chancery, append(restore, "--request", in("warrant.json"))...)
 		for _, officer := range []string{"officer-1", "officer-2"} {
 			program.Must(t, nil, program.Chancery, "approve", "sign", "--file", in("warrant.json"), "--officer", officer,
-				"--key", filepath.Join(s.Dir, "officers", officer+".pem"))
+				"--officer-key", filepath.Join(s.Dir, "officers", officer+".pem"))
 		}
 
 		program.Must(t, nil, program.Chancery, append(restore, "--config", filepath.Join(n.Dir, "chancery.yaml"),

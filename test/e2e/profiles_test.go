@@ -93,7 +93,7 @@ func TestProfiles(whole *testing.T) {
 
 	t.Step("a profile can require approval of each certificate", func() {
 		grave := write("grave.json", strings.Replace(web, `"validity"`, `"approval": true, "validity"`, 1))
-		s.Decided("profile", "activate", "grave", "--file", grave)
+		s.Decided("policy", "edit", "profile", "grave", "--file", grave)
 		status, out := ask("grave", "vault.lab.internal")
 		if status != 202 || out["state"] != "pending" {
 			t.Fatalf("a certificate that needs approval = %d %v, want 202 and pending", status, out)

@@ -252,7 +252,8 @@ func (p *programs) lifetimeOfACertificate() {
 	p.contains(p.Command(0, "cert", "list", "acct:login:k8s/web/*", "--json"), serial)
 
 	await.Until(p.T, "the activity of the issuer's key lists the pod's account", func() bool {
-		return strings.Contains(p.Command(0, "key", "activity", "issuing", "--csv"), "login:k8s/web/shop/api,certificate,")
+		return strings.Contains(p.Command(0, "audit", "list", "--summary", "--key", "issuing", "--csv"),
+			"login:k8s/web/shop/api,certificate,")
 	})
 
 	secret := strings.Split(a.Data.Key, "\n")[1]
@@ -344,13 +345,14 @@ func (p *programs) meshGetsANarrowCA() {
 	}
 
 	serial := strings.ReplaceAll(a.Data.Serial, ":", "")
-	p.Command(0, "cert", "revoke", serial, "--reason", "keyCompromise")
+	p.Command(0, "cert", "revoke", serial, "--cause", "keyCompromise")
 	p.contains(p.write(400, token, path, ask("spiffe://example.org")).Errors[0], "blocked")
 	await.Until(p.T, "the CA is on the root's CRL", func() bool { return p.OnCRL("root", serial) })
 }
 
 func (p *programs) oneTokenForAllAPIs() {
-	logIn := []string{"auth", "token", "k8s", "--role", "web", "--jwt-file", p.TempFile("pod.jwt", "\ufeff"+p.jwt("shop", "api")+"\r\n"),
+	logIn := []string{"workload", "token", "k8s", "--role", "web",
+		"--jwt-file", p.TempFile("pod.jwt", "\ufeff"+p.jwt("shop", "api")+"\r\n"),
 		"--server", p.URL(""), "--roots", filepath.Join(p.Dir, "root.pem")}
 	token := strings.TrimSpace(program.Must(p.T, nil, program.Chancery, logIn...))
 	p.contains(p.Command(0, "whoami", "--token-file", p.TempFile("token", token)), "login:k8s/web/shop/api")
@@ -364,8 +366,8 @@ func (p *programs) oneTokenForAllAPIs() {
 
 	client := site.KMSClient{T: p.T, HTTP: p.http, Base: p.URL(""), Credentials: credentials}
 	client.Seals(1)
-	p.Command(1, "auth", "revoke", "machine:nobody", "--reason", "leaked")
-	p.Command(0, "auth", "revoke", "login:k8s/web", "--reason", "leaked")
+	p.Command(1, "workload", "revoke", "machine:nobody", "--reason", "leaked")
+	p.Command(0, "workload", "revoke", "login:k8s/web", "--reason", "leaked")
 	p.write(403, token, "transit/encrypt/orders", members{"plaintext": "aGk="})
 	_, err := client.Send("Encrypt", members{"KeyId": "orders", "Plaintext": "aGk="})
 	expect.Error(p.T, "a revoked token at the AWS API", err, "revoked")
@@ -404,7 +406,7 @@ func (p *programs) certificateLogsIn() {
 	p.Check(writeVault(own, base, a.Auth.Token, "auth/token/renew-self", nil).failure())
 	p.contains(fmt.Sprint(writeVault(other, base, a.Auth.Token, "auth/token/renew-self", nil).failure()), "400")
 
-	p.Command(0, "cert", "revoke", file, "--reason", "superseded")
+	p.Command(0, "cert", "revoke", file, "--cause", "superseded")
 	p.write(403, a.Auth.Token, "transit/encrypt/orders", members{"plaintext": "aGk="})
 	p.contains(fmt.Sprint(writeVault(own, base, "", "auth/cert/login", nil).failure()), "400")
 }
@@ -417,9 +419,9 @@ func (p *programs) refusalsAreExplained() {
 		return id != nil
 	})
 
-	p.contains(p.Command(0, "auth", "refusals", id[1]), `invalid role name "wbe"`, `has the roles ["web"]`, "shop/api")
-	p.contains(p.Command(0, "auth", "refusals"), "not allowed by this role")
-	p.contains(p.Command(0, "auth", "list"), "auth/k8s", "pki/k8s", "(intermediate)", "auth/approle")
+	p.contains(p.Command(0, "workload", "refusals", id[1]), `invalid role name "wbe"`, `has the roles ["web"]`, "shop/api")
+	p.contains(p.Command(0, "workload", "refusals"), "not allowed by this role")
+	p.contains(p.Command(0, "workload", "list"), "auth/k8s", "pki/k8s", "(intermediate)", "auth/approle")
 
 	p.cluster.Close()
 	p.PutInForce(map[string]string{

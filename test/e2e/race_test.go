@@ -65,7 +65,7 @@ func mixedLoad(t *testing.T, database string) {
 
 	l := startMixed(t, clients)
 	l.allServed(10)
-	s.Decided("sealing", "rotate", "orders")
+	s.Decided("key", "rotate", "orders")
 	s.PutInForce(map[string]string{"sealing/orders": `{"per_hour": 1000000}`})
 	l.allServed(5)
 	s.Check(syscall.Kill(s.Workers()[0], syscall.SIGKILL))

@@ -57,13 +57,13 @@ func TestEveryRequestTakesAReason(whole *testing.T) {
 	t.Step("keys", func() {
 		wrapping := must1(x509.MarshalPKIXPublicKey(must1(rsa.GenerateKey(rand.Reader, 2048)).Public()))
 		write(t, dir, "wrap.pem", pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: wrapping}))
-		decide(2, "encryption", "create", "orders")
-		decide(2, "encryption", "rotate", "orders")
+		decide(2, "key", "create", "orders", "--purpose", "encryption")
+		decide(2, "key", "rotate", "orders")
 		decide(2, "key", "create", "spare", "--purpose", "digest")
 		decide(2, "key", "rotate", "spare")
 		decide(2, "key", "retire", "spare", "--version", "1")
 		decide(2, "key", "export", "spare.v2", "--to", in("wrap.pem"))
-		decide(2, "key", "repair", "spare", "--member", "beta")
+		decide(2, "key", "repair", "spare", "--hsm", "beta")
 		decide(2, "key", "destroy", "spare")
 	})
 	t.Step("policies and CAs", func() {
@@ -71,23 +71,21 @@ func TestEveryRequestTakesAReason(whole *testing.T) {
 		write(t, dir, "policies/sealing/orders.json", []byte(`{"per_hour": 10}`))
 		write(t, dir, "policies/enrolments/network.json", []byte(`{"protocols": ["est"], "names": ["*"]}`))
 		decide(1, "apply", "-f", in("policies"))
-		decide(2, "profile", "activate", "web", "--file", in("web.json"))
+		decide(2, "policy", "edit", "profile", "web", "--file", in("web.json"))
 		decide(2, "profile", "retire", "web")
-		decide(2, "policy", "edit", "profile", "mail", "--file", in("web.json"))
 		decide(2, "ca", "create", "team")
 		decide(2, "ca", "ocsp", "team", "--wait=false") // the key
 		decide(2, "ca", "ocsp", "team", "--wait=false") // the settings
-		decide(2, "profile", "create", "week", "--from", "tls-server", "--validity", "7d")
-		decide(3, "acme", "provisioner", "create", "lab", "--permit", "lab.example")
+		decide(2, "policy", "edit", "provisioner", "lab", "--file", s.TempFile("lab.json", `{"names": {"permit": ["lab.example"]}}`))
 		decide(3, "acme", "provisioner", "retire", "lab")
 		decide(2, "enrol", "retire", "network")
-		s.Decided("ssh", "create", "lab", "--hosts", "lab.example", "--reason", "ticket 4711")
+		s.Decided("connect", "lab", "--for", "ssh", "--domains", "lab.example", "--reason", "ticket 4711")
 		decide(2, "ssh", "retire", "lab")
 		decide(2, "ca", "rotate", "issuing", "--to", "next")
 		decide(2, "ca", "revoke", "next", "--cause", "superseded")
 	})
 	t.Step("machines", func() {
-		s.Command(0, "machine", "new-token", "shop", "--role", "signer")
+		s.Command(0, "service-account", "create", "shop", "--role", "signer")
 		decide(2, "service-account", "renew", "shop")
 		decide(2, "service-account", "adopt", "shop")
 		decide(2, "service-account", "rotate", "shop", "--out", in("shop.token"))
@@ -95,9 +93,9 @@ func TestEveryRequestTakesAReason(whole *testing.T) {
 	t.Step("officers", func() {
 		public := must1(x509.MarshalPKIXPublicKey(newECDSA(t).Public()))
 		write(t, dir, "dan.pub", pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: public}))
-		decide(2, "people", "add", "dan", "--public", in("dan.pub"), "--role", "signer")
+		decide(2, "people", "add", "dan", "--public-key", in("dan.pub"), "--role", "signer")
 		var list adminapi.OfficerList
-		if err := json.Unmarshal([]byte(s.Command(0, "officer", "list", "--json")), &list); err != nil {
+		if err := json.Unmarshal([]byte(s.Command(0, "people", "list", "--json")), &list); err != nil {
 			t.Fatal(err)
 		}
 
@@ -122,12 +120,6 @@ func TestEveryRequestTakesAReason(whole *testing.T) {
 		decide(2, "hsm", "retire")
 	})
 	t.Step("no command is left out", func() {
-		for _, hidden := range []string{
-			"encryption create", "encryption rotate", "profile activate", "profile create", "acme provisioner create",
-		} {
-			delete(ran, hidden) // the manual does not list them
-		}
-
 		tested := slices.Concat(slices.Collect(maps.Keys(ran)), slices.Collect(maps.Keys(reasonTestedIn)))
 		manual.Compare(whole, "the commands of this test", tested, manual.Requests(whole))
 	})

@@ -24,7 +24,7 @@ func TestAttack_AUD_04_recovery(whole *testing.T) {
 	s.Start()
 	c := site.CommandLine{T: t, S: s}
 	// who decides with officer-1 below
-	c.Approve(nil, "officer", "add", "officer-3", "--public", newOfficer(s, "officer-3"), "--role", "crypto-officer")
+	c.Approve(nil, "people", "add", "officer-3", "--public-key", newOfficer(s, "officer-3"), "--role", "crypto-officer")
 	client, token := s.Client(), s.Token()
 	issue := func(name string) string {
 		t.Helper()
@@ -46,7 +46,7 @@ func TestAttack_AUD_04_recovery(whole *testing.T) {
 	s.Stop()
 	old := filepath.Join(t.TempDir(), "old.db")
 	site.CopyDatabase(t, filepath.Join(s.Dir, "chancery.db"), old)
-	c.Run(1, "audit", "recover", "--request", filepath.Join(t.TempDir(), "nothing.json"), "--reason", "nothing is lost")
+	c.Run(1, "recover", "audit-log-only", "--request", filepath.Join(t.TempDir(), "nothing.json"), "--reason", "nothing is lost")
 
 	var (
 		lost   string
@@ -81,9 +81,9 @@ func TestAttack_AUD_04_recovery(whole *testing.T) {
 	var request string
 	t.Step("recovery needs the officers and survives crashes", func() {
 		request = filepath.Join(t.TempDir(), "request.json")
-		c.Run(2, "audit", "recover")
-		c.Run(0, "audit", "recover", "--request", request, "--reason", "the disk died; the backup is of yesterday")
-		c.Run(4, "audit", "recover", "--warrant", request) // nobody has signed
+		c.Run(2, "recover", "audit-log-only")
+		c.Run(0, "recover", "audit-log-only", "--request", request, "--reason", "the disk died; the backup is of yesterday")
+		c.Run(4, "recover", "audit-log-only", "--warrant", request) // nobody has signed
 
 		officer := func(name string) {
 			t.Helper()
@@ -94,7 +94,7 @@ func TestAttack_AUD_04_recovery(whole *testing.T) {
 		}
 
 		officer("officer-1")
-		c.Run(4, "audit", "recover", "--warrant", request) // one is not enough
+		c.Run(4, "recover", "audit-log-only", "--warrant", request) // one is not enough
 		officer("officer-3")
 		forged := filepath.Join(t.TempDir(), "forged.json")
 		b, err := os.ReadFile(request)
@@ -103,10 +103,11 @@ func TestAttack_AUD_04_recovery(whole *testing.T) {
 		}
 
 		write(t, filepath.Dir(forged), "forged.json", []byte(strings.Replace(string(b), "of yesterday", "of tomorrow", 1)))
-		c.Run(4, "audit", "recover", "--warrant", forged)
+		c.Run(4, "recover", "audit-log-only", "--warrant", forged)
 
 		for _, point := range []string{"recovery-begun:1", "recovery-recorded:1"} { // killed in between, it is called again
-			if out, code := program.Run(t, []string{"CHANCERY_FAILPOINT=" + point}, program.Chancery, "audit", "recover", "--warrant",
+			if out, code := program.Run(t, []string{"CHANCERY_FAILPOINT=" + point}, program.Chancery, "recover", "audit-log-only",
+				"--warrant",
 				request,
 				"--dir", s.Dir); code == 0 {
 				t.Fatalf("%s was not reached:\n%s", point, out)
@@ -114,7 +115,7 @@ func TestAttack_AUD_04_recovery(whole *testing.T) {
 			fail(s, 7, "recovery was started and not finished")
 		}
 
-		t.Log(c.Run(0, "audit", "recover", "--warrant", request))
+		t.Log(c.Run(0, "recover", "audit-log-only", "--warrant", request))
 	})
 
 	t.Step("what was lost is revoked", func() {
@@ -133,7 +134,7 @@ func TestAttack_AUD_04_recovery(whole *testing.T) {
 		issue("after.example.lab")
 
 		// Its key is known to be stolen later: the certificate itself says what the database has lost.
-		c.Run(0, "cert", "revoke", stolen, "--reason", "keyCompromise")
+		c.Run(0, "cert", "revoke", stolen, "--cause", "keyCompromise")
 		s.CheckReconciled()
 		s.ExpectProtected()
 		expect.Equal(t, "recoveries in the ledger", s.Settled().Recovered, 1)
@@ -158,9 +159,9 @@ func TestAttack_AUD_04_recovery(whole *testing.T) {
 
 	t.Step("the warrant is for that loss alone", func() {
 		s.Stop()
-		c.Run(0, "audit", "recover", "--warrant", request)
+		c.Run(0, "recover", "audit-log-only", "--warrant", request)
 		back()
-		c.Run(4, "audit", "recover", "--warrant", request)
+		c.Run(4, "recover", "audit-log-only", "--warrant", request)
 		fail(s, 7, "it was rolled back")
 	})
 }

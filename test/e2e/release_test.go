@@ -41,10 +41,10 @@ type releaseSite struct {
 func newReleaseSite(t testing.TB, s *site.Site) *releaseSite {
 	s.OwnGenesis = true // verify fetches the CRL that the issuer's certificate names
 	s.Start()
-	s.Decided("key", "generate", "release", "--purpose", "code", "--algorithm", "RSA-3072")
-	s.Decided("key", "generate", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
+	s.Decided("key", "create", "release", "--purpose", "code", "--algorithm", "RSA-3072")
+	s.Decided("key", "create", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
 	for _, name := range []string{"build-a", "build-b"} {
-		s.Command(0, "service-account", "new-token", name, "--role", "signer,key=release", "--out", filepath.Join(s.Dir, name+".token"))
+		s.Command(0, "service-account", "create", name, "--role", "signer,key=release", "--out", filepath.Join(s.Dir, name+".token"))
 	}
 	return &releaseSite{Site: s, t: t, cache: t.TempDir()}
 }
@@ -272,7 +272,7 @@ func TestApproversCheckARelease(whole *testing.T) {
 		expect.Contains(t, "another approver", s.runAs(1, "ravi", "approve", "show", id), "no request with this id")
 		expect.Contains(t, "an officer", s.runAs(4, "officer-1", "approve", "sign", id, "--file", copies), "not an approver of this key")
 
-		other := s.Asked("key", "generate", "other", "--purpose", "code", "--algorithm", "P-256")
+		other := s.Asked("key", "create", "other", "--purpose", "code", "--algorithm", "P-256")
 		expect.Contains(t, "another kind of request", s.runAs(1, "rita", "approve", "sign", other), "no request with this id")
 	})
 

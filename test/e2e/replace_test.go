@@ -38,9 +38,10 @@ func (p *past) configureHSMs(members, backups string) {
 func (p *past) replace(want int, member, ledger string, args ...string) string {
 	p.T.Helper()
 	out, code := program.Run(p.T, nil, program.Chancery,
-		append([]string{"hsm", "replace", "--dir", p.Dir, "--config", p.OverlayFile, "--member", member, "--ledger", ledger}, args...)...)
+		append([]string{"recover", "replace-hsms", "--dir", p.Dir, "--config", p.OverlayFile, "--hsm", member, "--ledger", ledger},
+			args...)...)
 	if code != want {
-		p.T.Fatalf("hsm replace %v: exit code %d, want %d\n%s", args, code, want, out)
+		p.T.Fatalf("recover replace-hsms %v: exit code %d, want %d\n%s", args, code, want, out)
 	}
 	return out
 }
@@ -49,8 +50,9 @@ func (p *past) replace(want int, member, ledger string, args ...string) string {
 func (p *past) replaceBesideServer(ledger string) string {
 	folder := p.T.TempDir()
 	p.Check(os.CopyFS(filepath.Join(folder, "node"), os.DirFS(p.Dir)))
-	out, _ := program.Run(p.T, nil, program.Chancery, "hsm", "replace", "--dir", filepath.Join(folder, "node"), "--config", p.OverlayFile,
-		"--member", "far", "--ledger", ledger, "--request", filepath.Join(folder, "request.json"))
+	out, _ := program.Run(p.T, nil, program.Chancery, "recover", "replace-hsms", "--dir", filepath.Join(folder, "node"),
+		"--config", p.OverlayFile,
+		"--hsm", "far", "--ledger", ledger, "--request", filepath.Join(folder, "request.json"))
 	return out
 }
 
@@ -124,7 +126,7 @@ func (p *past) lostIssuer(one site.Issued, key *ecdsa.PrivateKey) {
 	p.says(0, "cert show "+one.Serial, "revoked")
 	p.says(1, "cert revoke "+one.Serial, "1 were already", remedy)
 	p.says(1, "cert revoke "+p.TempFile("under.pem", one.Certificate), "1 were already", remedy)
-	p.says(1, "cert revoke --reason keyCompromise "+p.TempFile("under.pem", one.Certificate), "1 revoked", remedy)
+	p.says(1, "cert revoke --cause keyCompromise "+p.TempFile("under.pem", one.Certificate), "1 revoked", remedy)
 
 	block, _ := pem.Decode([]byte(one.Certificate))
 	err := p.AcmeClient().RevokeCert(p.T.Context(), key, block.Bytes, acme.CRLReasonUnspecified)
@@ -151,7 +153,7 @@ func (p *past) withOtherKey(request string) string {
 	return request + ".other"
 }
 
-// withReplacementKey runs a check, which must refuse until it is given the checkpoint key that hsm replace said.
+// withReplacementKey runs a check, which must refuse until it is given the checkpoint key that recover replace-hsms said.
 func (p *past) withReplacementKey(said, bin string, args ...string) string {
 	p.T.Helper()
 	key := checkpointKeyIn(said)
@@ -180,9 +182,9 @@ func (p *past) provesEntry(ledger, said string) {
 func (p *past) provesCeremony(ledger, said string) {
 	transcript := filepath.Join(p.T.TempDir(), "transcript.json")
 	p.Command(0, "ceremony", "run", p.TempFile("lab.yaml", labIssuer), "--transcript", transcript)
-	out := p.withReplacementKey(said, program.Chancery, "ceremony", "verify", transcript, "--ledger", ledger)
+	out := p.withReplacementKey(said, program.Chancery, "audit", "verify", "--transcript", transcript, "--ledger", ledger)
 	if !strings.Contains(out, "HSMs replaced") {
-		p.T.Errorf("ceremony verify:\n%s", out)
+		p.T.Errorf("audit verify --transcript:\n%s", out)
 	}
 }
 
@@ -190,7 +192,7 @@ func TestP12ReplaceHSMs(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()
 	p := newPast(t, "", 1)
-	p.Decided("key", "generate", "confined", "--purpose", "digest", "--algorithm", "P-256", "--members", "alpha")
+	p.Decided("key", "create", "confined", "--purpose", "digest", "--algorithm", "P-256", "--hsm", "alpha")
 	p.Approve(p.Waiting("ceremony", "run", p.TempFile("local.yaml",
 		"ceremony: Local\nsteps:\n- intermediate: {name: local, issuer: root, subject: {CN: Local}, members: [beta]}\n")))
 	p.happen(p.rotation, p.signingKey, p.decryptKey, p.denial, p.machineRevoked(), p.accountDeactivated(), p.joining, p.disabling(),
@@ -228,7 +230,7 @@ func TestP12ReplaceHSMs(t *testing.T) {
 	}
 	p.Decided("hsm", "backup", "near", "--designate")
 	p.Decided("hsm", "backup", "near")
-	p.Command(0, "hsm", "verify")
+	p.Command(0, "hsm", "check")
 	p.happen(p.newIssuer)
 	p.provesCeremony(ledger, said) // before the drain, during which only spare signs checkpoints
 	p.Command(0, "hsm", "drain", "far", "--reason", "it is to leave")
@@ -276,10 +278,11 @@ func TestP12RestoreAfterReplacement(t *testing.T) {
 	p.Check(err)
 
 	source := []string{"--manifest", files[0]}
-	p.withReplacementKey(said, program.Chancery, slices.Concat([]string{"hsm", "rehearse", "--ledger", ledger, "--out", out + "/report.md",
+	p.withReplacementKey(said, program.Chancery, slices.Concat([]string{"backup", "verify", "--ledger", ledger, "--out", out + "/report.md",
 		"--config", p.TempFile("site.yaml", "hsm:\n  backups:\n"+near)}, source)...)
 	p.token = near
-	p.withReplacementKey(said, program.Chancery, "hsm", "restore", "--ledger", ledger, "--manifest", files[0], "--request", request+".2")
+	p.withReplacementKey(said, program.Chancery, "recover", "from-manifest", "--ledger", ledger, "--manifest", files[0],
+		"--request", request+".2")
 	p.restore(append(source, "--replacement-key", checkpointKeyIn(said))...)
 }
 
@@ -295,12 +298,12 @@ func TestP12RecoveryAfterReplacement(t *testing.T) {
 	site.CopyDatabase(t, database, older)
 	p.Start()
 	p.happen(p.signingKey, p.denial)
-	replayed := p.Asked("key", "generate", "replayed", "--purpose", "document", "--algorithm", "P-256")
+	replayed := p.Asked("key", "create", "replayed", "--purpose", "document", "--algorithm", "P-256")
 	p.Approve(replayed)
 	p.Stop()
 	site.CopyDatabase(t, older+".before", database)
 
-	out := p.Command(1, "audit", "recover", "--config", p.OverlayFile, "--request", request+".2", "--reason", "the disk died")
+	out := p.Command(1, "recover", "audit-log-only", "--config", p.OverlayFile, "--request", request+".2", "--reason", "the disk died")
 	if !strings.Contains(out, "older than a replacement") {
 		t.Errorf("a database from before the replacement:\n%s", out)
 	}
@@ -321,7 +324,7 @@ func TestP12ReplacementLosesOneVersion(t *testing.T) {
 	p := newPast(t, "", 1)
 	p.happen(p.rotation)
 	p.Decided("hsm", "backup", "far", "--remove")
-	p.Decided("sealing", "rotate", "orders")
+	p.Decided("key", "rotate", "orders")
 	p.Generate("unsaved", "sealing", "HMAC-256")
 
 	lost := fmt.Sprintf("orders.v%d", p.version+1)
@@ -348,22 +351,22 @@ func TestP12ReplacementLosesOneVersion(t *testing.T) {
 	p.replace(3, "far", ledger, "--warrant", unused)
 	p.configureHSMs(p.token, site.NewBackupToken(t, "near"))
 	p.Start()
-	p.Command(0, "hsm", "verify")
-	p.says(0, "sealing show orders", lost+", lost")
-	p.says(0, "sealing list", `(?m)^unsaved .* 1, lost`)
+	p.Command(0, "hsm", "check")
+	p.says(0, "key show orders --usage", lost+", lost")
+	p.says(0, "key list --usable", `(?m)^unsaved .* 1, lost`)
 	if out := p.says(1, "status", "chancery key rotate unsaved"); strings.Contains(out, "until a backup") {
 		t.Errorf("status asks for a backup of lost keys:\n%s", out)
 	}
 	p.says(1, "key destroy "+lost, "must be able to encrypt first")
 
-	p.Decided("sealing", "rotate", "unsaved")
+	p.Decided("key", "rotate", "unsaved")
 	p.statusComes(1, func(out string) bool {
 		return strings.Contains(out, "BROKEN (keys): Programs cannot encrypt with unsaved")
 	})
 	p.holds(p.KMS)
 	p.Decided("hsm", "backup", "near", "--designate")
 	p.Decided("hsm", "backup", "near")
-	p.Decided("sealing", "rotate", "orders")
+	p.Decided("key", "rotate", "orders")
 	p.Command(0, "hsm", "backup", "near", "--out", t.TempDir())
 	p.version += 2
 
@@ -420,7 +423,7 @@ func TestP12RemediesOfALostRoot(t *testing.T) {
 	p.KMS = site.NewKMS(t, "", "hsm:\n  backups:\n"+p.token)
 	p.Decided("hsm", "backup", "far", "--designate")
 	p.Generate("orders", "sealing", "HMAC-256")
-	id := p.Asked("sealing", "rotate", "orders", "--members", "alpha")
+	id := p.Asked("key", "rotate", "orders", "--hsm", "alpha")
 	p.says(0, "approve show "+id, "warning .*vendor_backup")
 
 	p.Approve(id)
@@ -490,13 +493,13 @@ func TestP12ReplacementWithTwoNodes(t *testing.T) {
 	second.Stop()
 	c.Restore(p.DatabaseURL, older)
 	request += ".2"
-	p.Command(0, "audit", "recover", "--config", p.OverlayFile, "--request", request, "--reason", "the disk died")
+	p.Command(0, "recover", "audit-log-only", "--config", p.OverlayFile, "--request", request, "--reason", "the disk died")
 	p.signFile(request)
-	p.Command(0, "audit", "recover", "--config", p.OverlayFile, "--warrant", request)
+	p.Command(0, "recover", "audit-log-only", "--config", p.OverlayFile, "--warrant", request)
 	p.Start()
 	unknown := func() bool { out, _ := p.Try("status"); return strings.Contains(out, "chancery:digest:release") }
 	await.Until(t, "the first node finds an unknown key", unknown)
-	second.Command(0, "audit", "recover", "--config", second.OverlayFile, "--warrant", request)
+	second.Command(0, "recover", "audit-log-only", "--config", second.OverlayFile, "--warrant", request)
 	await.Until(t, "the warning ends", func() bool { return !unknown() })
 	p.holds(p.KMS)
 }

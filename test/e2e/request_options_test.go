@@ -282,7 +282,7 @@ func TestRequestOptionsWorkAtEveryEntrance(whole *testing.T) {
 		s.Command(5, append(ask, "--request", id)...)
 	})
 	t.Step("the console's renewal keeps a short lifetime", func() {
-		out := s.Command(0, "cert", "issue", "b.lab.example", "--lifetime", "7d", "--out", filepath.Join(t.TempDir(), "b"))
+		out := s.Command(0, "cert", "issue", "b.lab.example", "--valid-for", "7d", "--out", filepath.Join(t.TempDir(), "b"))
 		d.Open("certificates/" + strings.Fields(out)[1] + "/renew")
 		expect.Equal(t, "the form's lifetime", d.Script(`document.getElementById('lifetime').value`), "7d")
 	})

@@ -252,7 +252,7 @@ func TestTheLifeOfEveryThing(t *testing.T) {
 func (l *lives) subordinatesStayRevocable(on *site.KMS) {
 	id := on.Asked("ca", "revoke", "mesh-kept", "--cause", "keyCompromise")
 	for _, officer := range []string{"officer-1", "officer-2"} {
-		on.Command(0, "approve", "sign", id, "--officer", officer, "--key", filepath.Join(l.Dir, "officers", officer+".pem"))
+		on.Command(0, "approve", "sign", id, "--officer", officer, "--officer-key", filepath.Join(l.Dir, "officers", officer+".pem"))
 	}
 	var revoked api.Subordinate
 	l.Check(json.Unmarshal([]byte(site.LastObject(on.Command(0, "ca", "show", "mesh-kept", "--json"))), &revoked))

@@ -64,10 +64,10 @@ func signs(on *site.KMS, key string) error {
 
 func encrypts(on *site.KMS, key string) error {
 	sealed := filepath.Join(on.T.TempDir(), "sealed")
-	if err := try(on, "seal", on.TempFile("notes.txt", "text"), "--key", key, "--out", sealed); err != nil {
+	if err := try(on, "encrypt", on.TempFile("notes.txt", "text"), "--key", key, "--out", sealed); err != nil {
 		return err
 	}
-	return try(on, "open", sealed, "--out", "-")
+	return try(on, "decrypt", sealed, "--out", "-")
 }
 
 func profileOf(more string) string {
@@ -128,7 +128,7 @@ func (p *past) keyThings() []thing {
 		kind: "signing key", covers: []string{"keys", "descriptions of keys"},
 		create: func(name string) { p.Generate("code-"+name, "code", "P-256") },
 		works:  func(on *site.KMS, name string) error { return signs(on, "code-"+name) },
-		doomed: []string{"key", "generate", "code-kept", "--purpose", "code"},
+		doomed: []string{"key", "create", "code-kept", "--purpose", "code"},
 		ends:   never, // its certificate is renewed
 		stop:   func() { p.Command(0, "key", "disable", "code-gone", "--reason", "misused") },
 		missed: "key-stopped code-gone", restored: true, exported: "keys.jsonl",
@@ -161,7 +161,7 @@ func (p *past) keyThings() []thing {
 		},
 		works: func(on *site.KMS, name string) error {
 			if name == "kept" && late != "" { // a key from the time that a recovery has to bring back
-				return errors.Join(encrypts(on, "tenant-kept"), try(on, "open", late, "--out", "-"))
+				return errors.Join(encrypts(on, "tenant-kept"), try(on, "decrypt", late, "--out", "-"))
 			}
 			return encrypts(on, "tenant-"+name)
 		},
@@ -171,7 +171,7 @@ func (p *past) keyThings() []thing {
 			late = filepath.Join(p.T.TempDir(), "late")
 			p.Command(0, "encryption", "tenant", "create", "tenant-kept-late")
 			p.Command(0, "encryption", "tenant", "rotate", "tenant-kept-late")
-			p.Command(0, "seal", p.TempFile("notes.txt", "text"), "--key", "tenant-kept-late", "--out", late)
+			p.Command(0, "encrypt", p.TempFile("notes.txt", "text"), "--key", "tenant-kept-late", "--out", late)
 			p.Command(0, "encryption", "tenant", "destroy", "tenant-gone", "--reason", "left")
 		},
 		missed: unmissed, restored: true, exported: "tenant-keys.jsonl",
@@ -180,7 +180,7 @@ func (p *past) keyThings() []thing {
 		create: func(string) {},
 		works: func(on *site.KMS, name string) error {
 			member := map[string]string{"kept": "alpha", "gone": "beta"}[name]
-			if out, _ := on.Try("hsm", "info", member, "--json"); !strings.Contains(out, `"state": "up"`) {
+			if out, _ := on.Try("hsm", "show", member, "--json"); !strings.Contains(out, `"state": "up"`) {
 				return errors.New(out)
 			}
 			return nil
@@ -253,7 +253,7 @@ func (p *past) subordinateThing() thing {
 	_, csr := caRequest(p.T, "Mesh")
 	sign := func(name string) {
 		_, csr := caRequest(p.T, "Mesh")
-		serials[name] = p.Decided("ca", "sign", "mesh-"+name, "--csr", csr, "--issuer", "root", "--validity", "360d")["serial"].(string)
+		serials[name] = p.Decided("ca", "sign", "mesh-"+name, "--csr", csr, "--issuer", "root", "--valid-for", "360d")["serial"].(string)
 	}
 	return thing{
 		kind: "subordinate CA", covers: []string{"CAs"}, create: sign,
@@ -354,60 +354,60 @@ func (p *past) accessThings() []thing {
 		kind: "account of the organisation", covers: []string{"service accounts"},
 		create: func(name string) {
 			first := filepath.Join(dir, name+".first")
-			p.Command(0, "machine", "new-token", "our-"+name, "--role", "signer", "--lifetime", "8760h", "--out", first)
-			p.Decided("machine", "adopt", "our-"+name)
-			p.Decided("machine", "rotate", "our-"+name, "--overlap", "0s", "--out", filepath.Join(dir, name+".voted"))
+			p.Command(0, "service-account", "create", "our-"+name, "--role", "signer", "--valid-for", "8760h", "--out", first)
+			p.Decided("service-account", "adopt", "our-"+name)
+			p.Decided("service-account", "rotate", "our-"+name, "--overlap", "0s", "--out", filepath.Join(dir, name+".voted"))
 			p.Command(4, "whoami", "--token-file", first)
 		},
 		works: func(on *site.KMS, name string) error {
 			return try(on, "whoami", "--token-file", filepath.Join(dir, name+".voted"))
 		},
-		doomed: []string{"machine", "adopt", "our-kept"},
+		doomed: []string{"service-account", "adopt", "our-kept"},
 		ends:   "credential-ends our-kept",
 		renew:  func() {}, // the request of the next kind renews all accounts
-		stop:   func() { p.Command(0, "machine", "revoke", "our-gone", "--reason", "leaked") },
+		stop:   func() { p.Command(0, "service-account", "revoke", "our-gone", "--reason", "leaked") },
 		missed: unmissed, restored: true, exported: "service-accounts.jsonl",
 		id: map[string]string{"kept": "our-kept", "gone": "our-gone"},
 	}, {
 		kind: "service account", covers: []string{"service accounts"},
 		create: func(name string) {
-			p.Command(0, "machine", "new-token", name, "--role", "signer", "--lifetime", "8760h", "--out", filepath.Join(dir, name))
+			p.Command(0, "service-account", "create", name, "--role", "signer", "--valid-for", "8760h", "--out", filepath.Join(dir, name))
 		},
 		works: func(on *site.KMS, name string) error {
 			return try(on, "whoami", "--token-file", filepath.Join(dir, name))
 		},
-		doomed: []string{"machine", "renew", "kept", "--for", "1h"},
+		doomed: []string{"service-account", "renew", "kept", "--valid-for", "1h"},
 		ends:   "credential-ends kept",
 		stop: func() {
-			p.Command(0, "machine", "revoke", strings.Split(p.ReadFile(filepath.Join(dir, "gone")), "_")[1], "--reason", "leaked")
+			p.Command(0, "service-account", "revoke", strings.Split(p.ReadFile(filepath.Join(dir, "gone")), "_")[1], "--reason", "leaked")
 		},
 		missed: unmissed, restored: true, exported: "service-accounts.jsonl",
 	}, {
 		kind: "API token", covers: []string{"service accounts"},
 		create: func(name string) {
 			file := filepath.Join(dir, name+".job")
-			p.Command(0, "machine", "new-token", "job-"+name, "--role", "signer", "--lifetime", "8760h", "--out", file)
+			p.Command(0, "service-account", "create", "job-"+name, "--role", "signer", "--valid-for", "8760h", "--out", file)
 		},
 		works: func(on *site.KMS, name string) error {
 			return try(on, "whoami", "--token-file", filepath.Join(dir, name+".job"))
 		},
 		ends: byDesign,
 		stop: func() {
-			p.Command(0, "machine", "rotate", "job-gone", "--overlap", "0s", "--out", filepath.Join(dir, "successor.job"))
+			p.Command(0, "service-account", "rotate", "job-gone", "--overlap", "0s", "--out", filepath.Join(dir, "successor.job"))
 		},
 		missed: unmissed, restored: true, exported: "service-accounts.jsonl",
 		id: map[string]string{"kept": "job-kept", "gone": "job-gone"},
 	}, {
 		kind: "person", covers: []string{"people", "ends of enrolment links"},
 		create: func(name string) {
-			p.Decided("officer", "add", name, "--public", newOfficer(p.Site, name), "--role", "crypto-officer")
+			p.Decided("people", "add", name, "--public-key", newOfficer(p.Site, name), "--role", "crypto-officer")
 		},
 		works: func(on *site.KMS, name string) error {
-			return try(on, "whoami", "--as", name, "--as-key", filepath.Join(p.Dir, "officers", name+".pem"))
+			return try(on, "whoami", "--officer", name, "--officer-key", filepath.Join(p.Dir, "officers", name+".pem"))
 		},
-		doomed: []string{"officer", "quorum", "--approvals", "9"},
+		doomed: []string{"people", "quorum", "--approvals", "9"},
 		ends:   never,
-		stop:   func() { p.Decided("officer", "remove", "gone") },
+		stop:   func() { p.Decided("people", "remove", "gone") },
 		missed: unmissed, restored: true, exported: "ledger/chancery/roster.json",
 	}, {
 		kind: "ACME account", covers: []string{"new ACME accounts", "ends of ACME accounts and their keys"}, id: kids,
@@ -451,7 +451,7 @@ func (p *past) accessThings() []thing {
 			return nil
 		},
 		ends:   byDesign,
-		stop:   func() { p.Command(0, "cert", "revoke", serials["gone"], "--reason", "superseded") },
+		stop:   func() { p.Command(0, "cert", "revoke", serials["gone"], "--cause", "superseded") },
 		missed: unmissed, restored: true, exported: "certificates/newest.jsonl",
 	}}
 }

@@ -43,7 +43,7 @@ func TestScreenshots(t *testing.T) {
 	}
 	pictureInAllLooks(d, dir, "overview", "")
 
-	request := s.Asked("key", "generate", "billing", "--purpose", "sealing", "--algorithm", "HMAC-256", "--reason", "Invoices in S3")
+	request := s.Asked("key", "create", "billing", "--purpose", "sealing", "--algorithm", "HMAC-256", "--reason", "Invoices in S3")
 	pictureScenes(t, d, dir)
 
 	queue := []string{"", "approvals/" + request, "keys/release", "policies/sealing/orders/edit"}
@@ -137,7 +137,7 @@ func furnish(s *site.Site) {
 		"provisioners/lab": `{"names": {"permit": ["lab.corp.internal"]}, "external_account_required": true}`,
 	})
 
-	s.Decided("key", "generate", "release", "--purpose", "code", "--algorithm", "P-256")
+	s.Decided("key", "create", "release", "--purpose", "code", "--algorithm", "P-256")
 	s.Approve(s.Asked("connect", "shop", "--key", "orders", "--out", filepath.Join(out, "shop.token")))
 	s.Approve(s.Asked("connect", "web", "--for", "acme", "--domains", "web.corp.internal"))
 	s.OneOrder()
@@ -159,7 +159,7 @@ func furnish(s *site.Site) {
 		}
 	}
 
-	line.Run(0, "cert", "revoke", "--search", "registry.staging", "--reason", "superseded")
+	line.Run(0, "cert", "revoke", "--search", "registry.staging", "--cause", "superseded")
 }
 
 // pictureName makes "certificates-ID-revoke" of a page's path. Pages of one kind get one name.

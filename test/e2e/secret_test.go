@@ -17,7 +17,7 @@ func TestNonceSecret(t *testing.T) {
 	s := site.New(t)
 	s.Start()
 	cli := site.CommandLine{T: t, S: s}
-	cli.Approve(nil, "key", "generate", "server-secrets", "--purpose", "secret", "--algorithm", "AES-256")
+	cli.Approve(nil, "key", "create", "server-secrets", "--purpose", "secret", "--algorithm", "AES-256")
 	if out := cli.Run(0, "key", "show", "server-secrets"); !strings.Contains(out, "AES-256") || !strings.Contains(out, "secret") {
 		t.Errorf("key show must say AES-256 and secret:\n%s", out)
 	}

@@ -28,7 +28,7 @@ func certifyBranch(root, s *site.Site, name string) *branch {
 	dir := s.T.TempDir()
 	csr := filepath.Join(dir, name+".csr")
 	cert := filepath.Join(dir, name+".pem")
-	s.Decided("key", "generate", name, "--purpose", "issuer", "--subject", "O=Corp,CN="+name)
+	s.Decided("key", "create", name, "--purpose", "issuer", "--subject", "O=Corp,CN="+name)
 	s.Command(0, "ca", "csr", name, "--out", csr)
 	root.Decided("ca", "sign", name, "--csr", csr, "--issuer", "root")
 	root.Command(0, "ca", "show", name, "--out", cert)

@@ -59,14 +59,14 @@ func lockedOut(t *testing.T, database string) {
 		s.Start()
 	}
 
-	s.Decided("ssh", "create", "lab", "--hosts", "lab.example")
+	s.Decided("connect", "lab", "--for", "ssh", "--domains", "lab.example")
 	must1(sshAt(s).enrolled("lab", "back.lab.example", newSSHKey()))
 	goneHost := must1(sshAt(s).enrolled("lab", "gone.lab.example", newSSHKey()))
 	newFleet(s).enrolled("scep", "default", "back.lab.example")
 	goneDevice := newFleet(s).enrolled("scep", "default", "gone.lab.example")
 
 	token := filepath.Join(t.TempDir(), "token")
-	s.Command(0, "service-account", "new-token", "app", "--role", "auditor", "--lifetime", "240h", "--out", token)
+	s.Command(0, "service-account", "create", "app", "--role", "auditor", "--valid-for", "240h", "--out", token)
 	s.Command(0, "cert", "list", "--token-file", token)
 
 	travel(25 * day)
@@ -167,14 +167,14 @@ func TestWhatWouldStopTheNextStartIsFound(t *testing.T) {
 	}
 
 	changePIN("second-pin")
-	out, code := s.Try("hsm", "verify")
+	out, code := s.Try("hsm", "check")
 	if code == 0 || !strings.Contains(out, "user PIN of alpha") {
-		t.Errorf("hsm verify exits with %d, want a failure that names the PIN of alpha:\n%s", code, out)
+		t.Errorf("hsm check exits with %d, want a failure that names the PIN of alpha:\n%s", code, out)
 	}
 	awaitSeverity(s, "hsm-pin", "warning")
 
 	s.Check(os.WriteFile(pinFile, []byte("second-pin"), 0o600))
-	s.Command(0, "hsm", "verify")
+	s.Command(0, "hsm", "check")
 	awaitSeverity(s, "hsm-pin", "")
 
 	// This is the procedure of the manual.
@@ -182,7 +182,7 @@ func TestWhatWouldStopTheNextStartIsFound(t *testing.T) {
 	changePIN("third-pin")
 	s.Check(os.WriteFile(pinFile, []byte("third-pin"), 0o600))
 	s.Command(0, "hsm", "admit", "alpha")
-	s.Command(0, "hsm", "verify")
+	s.Command(0, "hsm", "check")
 }
 
 func TestNewRequestsAreRefusedBesideAnOlderNode(t *testing.T) {
@@ -198,9 +198,9 @@ func TestNewRequestsAreRefusedBesideAnOlderNode(t *testing.T) {
 	defer older.Close()
 	must1(older.ExecContext(t.Context(), "SELECT pg_advisory_lock(x'43485259'::int, 1)"))
 
-	create := []string{"ssh", "create", "lab", "--hosts", "lab.example"}
+	create := []string{"connect", "lab", "--for", "ssh", "--domains", "lab.example"}
 	expect.Contains(t, "the refusal", s.Command(1, create...), "an older version of Chancery runs on 1 of the nodes")
-	s.Decided("key", "generate", "release", "--purpose", "code")
+	s.Decided("key", "create", "release", "--purpose", "code")
 
 	must1(older.ExecContext(t.Context(), "SELECT pg_advisory_unlock_all()"))
 	s.Decided(create...)

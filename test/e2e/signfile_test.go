@@ -52,7 +52,7 @@ func TestBuildSignsFiles(whole *testing.T) {
 		"signing:\n  workloads:\n    - issuer: %s\n      audience: chancery\n      claims: {repository: [example/app], ref: "+
 			"[\"refs/tags/*\"]}\n      roles: [\"signer,key=document\", \"signer,key=release\"]\n", ci.URL))
 	s.Start()
-	s.Decided("key", "generate", "release", "--purpose", "code", "--algorithm", "RSA-3072")
+	s.Decided("key", "create", "release", "--purpose", "code", "--algorithm", "RSA-3072")
 	ci.Claims = map[string]any{
 		"aud": "chancery", "sub": "repo:example/app:ref:refs/tags/v1", "repository": "example/app", "ref": "refs/tags/v1",
 	}
@@ -208,7 +208,7 @@ func TestBuildSignsFiles(whole *testing.T) {
 
 	t.Step("a later revocation makes a signature invalid", func() {
 		// Revoked afterwards, the signature has no time-stamp that would show it to be older.
-		s.Command(0, "cert", "revoke", r.Signatures[0].Serial, "--reason", "keyCompromise")
+		s.Command(0, "cert", "revoke", r.Signatures[0].Serial, "--cause", "keyCompromise")
 		if r := examine("", octets, signed); r.Valid || !strings.Contains(r.Signatures[0].Problem, "revoked") {
 			t.Errorf("a PDF whose signer is revoked: %+v", r)
 		}

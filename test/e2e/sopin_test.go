@@ -28,7 +28,7 @@ func TestRequestsWaitForSOPINs(whole *testing.T) {
 	tokens := strings.ReplaceAll("\n"+gamma+"  backups:\n"+far+near, "\n    ", "\n  ")[1:] // as chancery dev indents its lists
 	settings := strings.Replace(s.Read("chancery.yaml"), "acme:", tokens+"acme:", 1)
 	write(t, s.Dir, "chancery.yaml", []byte(settings))
-	s.Decided("key", "generate", "spare", "--purpose", "digest")
+	s.Decided("key", "create", "spare", "--purpose", "digest")
 	s.Decided("hsm", "backup", "far", "--designate")
 	pins := regexp.MustCompile(`so_pin: "?file:([^\s"]+)`).FindAllStringSubmatch(settings, -1)
 	move := func(from, to string) {
@@ -46,9 +46,9 @@ func TestRequestsWaitForSOPINs(whole *testing.T) {
 		write(t, dir, "wrap.pem", pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: wrapping}))
 
 		for line, want := range map[string]string{
-			"key generate all --purpose sealing":                      "alpha beta far",
-			"key generate one --purpose sealing --members beta":       "",
-			"key repair spare --member beta":                          "alpha beta",
+			"key create all --purpose sealing":                        "alpha beta far",
+			"key create one --purpose sealing --hsm beta":             "",
+			"key repair spare --hsm beta":                             "alpha beta",
 			"key export spare --to " + filepath.Join(dir, "wrap.pem"): "alpha",
 			"ca rotate issuing":                                       "alpha beta far",
 			"hsm add gamma":                                           "alpha gamma",
@@ -67,8 +67,8 @@ func TestRequestsWaitForSOPINs(whole *testing.T) {
 		}
 	})
 	t.Step("an approved request runs when they are back", func() {
-		id, _, _ := strings.Cut(s.Command(5, "key", "generate", "orders", "--purpose", "sealing"), " ")
-		twin, _, _ := strings.Cut(s.Command(5, "key", "generate", "orders", "--purpose", "sealing"), " ")
+		id, _, _ := strings.Cut(s.Command(5, "key", "create", "orders", "--purpose", "sealing"), " ")
+		twin, _, _ := strings.Cut(s.Command(5, "key", "create", "orders", "--purpose", "sealing"), " ")
 		var last string
 		for _, officer := range []string{"officer-1", "officer-2"} {
 			last = s.Command(0, append([]string{"approve", "sign", id}, site.CommandLine{T: t, S: s}.Officer(officer)...)...)

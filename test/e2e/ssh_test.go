@@ -140,7 +140,7 @@ const gitPolicy = `{"users": {"roles": {"default": {"requesters": ["machine:*"],
 func TestSSH_AccountsOfDomainsAndOptionsOfVendors(t *testing.T) {
 	t.Parallel()
 	d := sshAt(site.NewKMS(t, "", ""))
-	d.Decided("ssh", "create", "--file", d.TempFile("ssh.json", gitPolicy))
+	d.Decided("connect", "default", "--for", "ssh", "--file", d.TempFile("ssh.json", gitPolicy))
 	token := d.Machine("jane", "enroller").Token
 	const name = `corp\jörg doe`
 
@@ -222,7 +222,7 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 	var host *ssh.Certificate
 
 	t.Step("one vote makes the CA and its keys", func() {
-		id := d.Asked("ssh", "create", "--file", d.TempFile("ssh.json", sshPolicy))
+		id := d.Asked("connect", "default", "--for", "ssh", "--file", d.TempFile("ssh.json", sshPolicy))
 		expect.Contains(t, "approve show", d.Command(0, "approve", "show", id), "lets group:ops log in as root")
 		d.Approve(id)
 		jane = person(map[string]any{"email": "Jane@net.example", "groups": []string{"staff", "sales"}})
@@ -381,7 +381,7 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 		})
 	})
 	t.Step("a machine stays with its CA", func() {
-		d.Decided("ssh", "create", "lab", "--hosts", "lab.example")
+		d.Decided("connect", "lab", "--for", "ssh", "--domains", "lab.example")
 		folder := t.TempDir()
 		d.Command(0, "ssh", "setup", "--out", folder, "--ca", "lab")
 		d.Command(0, "ssh", "setup", "--out", folder)
@@ -470,7 +470,7 @@ func (p *past) sshThings() []thing {
 	held := map[string][]*ssh.Certificate{}
 	return []thing{{
 		kind: "SSH CA", covers: []string{"ssh"},
-		create: func(name string) { p.Decided("ssh", "create", name, "--file", p.TempFile("ssh.json", text)) },
+		create: func(name string) { p.Decided("connect", name, "--for", "ssh", "--file", p.TempFile("ssh.json", text)) },
 		works: func(on *site.KMS, name string) error {
 			_, err := sshAt(on).sign(on.Token(), key.PublicKey(), sshapi.SignRequest{CA: name})
 			return err

@@ -173,7 +173,7 @@ func TestAttack_AUD_22_SignatureDirectlyOnHSM(t *testing.T) {
 
 	// Between two times that hold no crash: what a crash left open counts as perhaps signed.
 	await.Until(t, "the server checks its keys", func() bool { return leavesOf(t, c.Site, audit.OpKeyProof) > proofs })
-	c.Command(0, "hsm", "verify") // waits for the end of that: a proof in flight counts as perhaps signed, too
+	c.Command(0, "hsm", "check") // waits for the end of that: a proof in flight counts as perhaps signed, too
 	began := time.Now()
 	// the ledger's times are compared by the second
 	await.Until(c.T, "the second has passed", func() bool { return time.Now().Unix() > began.Unix()+1 })

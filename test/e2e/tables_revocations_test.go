@@ -226,7 +226,7 @@ func (c *exposedCA) grantRequest(name string) access {
 
 	return access{
 		use: func() error {
-			out, code := c.Try("approve", "sign", id, "--officer", "alice", "--key", filepath.Join(c.Dir, "alice.pem"))
+			out, code := c.Try("approve", "sign", id, "--officer", "alice", "--officer-key", filepath.Join(c.Dir, "alice.pem"))
 			if code != 0 && code != 5 {
 				return errors.New(out)
 			}
@@ -323,7 +323,7 @@ func (c *exposedCA) useEverything() {
 	}
 
 	_, csr := caRequest(c.t, "Mesh")
-	c.enact("ca", "sign", "elsewhere", "--csr", csr, "--issuer", "root", "--validity", "360d")
+	c.enact("ca", "sign", "elsewhere", "--csr", csr, "--issuer", "root", "--valid-for", "360d")
 
 	v := c.newVisit(nil, c.desk)
 	body := must1(json.Marshal(members{"csr": v.csrPEM(v.key), "profile": v.profile}))

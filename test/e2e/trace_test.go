@@ -266,7 +266,7 @@ func TestTraceAfterALeak(whole *testing.T) {
 	t.Step("a pending request is traced, and ends with its service account", func() {
 		ask := func(account, key string) (id string) {
 			token := l.TempFile("token", l.Machine(account, "crypto-officer").Token)
-			out := l.Command(5, "key", "generate", key, "--purpose", "code", "--token-file", token)
+			out := l.Command(5, "key", "create", key, "--purpose", "code", "--token-file", token)
 			return regexp.MustCompile(`[0-9a-f]{16}`).FindString(out)
 		}
 

@@ -27,7 +27,7 @@ import (
 func watchArgs(s *site.Site) []string {
 	dir := s.T.TempDir()
 	token := filepath.Join(dir, "token")
-	s.Command(0, "service-account", "new-token", "watch", "--role", "auditor", "--out", token)
+	s.Command(0, "service-account", "create", "watch", "--role", "auditor", "--out", token)
 
 	return []string{
 		"watch", "--server", s.URL(""), "--roots", filepath.Join(s.Dir, "root.pem"), "--token-file", token,
@@ -120,7 +120,7 @@ func TestWatch(test *testing.T) {
 	})
 
 	t.Step("it follows new officers and CAs", func() {
-		s.Decided("officer", "add", "newcomer", "--public", newOfficer(s.Site, "newcomer"), "--role", "crypto-officer")
+		s.Decided("people", "add", "newcomer", "--public-key", newOfficer(s.Site, "newcomer"), "--role", "crypto-officer")
 		s.Decided("ca", "rotate", "issuing", "--to", "second", "--common-name", "Second CA")
 		expect.Contains(t, "the event", await.Receive(t, "an event", hook.Got).Data.Text, "the CA CN=Second CA")
 	})

@@ -108,7 +108,7 @@ func TestWhyExplainsEachKind(whole *testing.T) {
 	d.Generate("tsa", "timestamp", "P-256")
 	d.Generate("digests", "digest", "P-256")
 	d.PutInForce(map[string]string{"signing/release": `{"per_hour": 500}`})
-	d.Decided("ssh", "create", "--file", d.TempFile("ssh.json", whySSHPolicy))
+	d.Decided("connect", "default", "--for", "ssh", "--file", d.TempFile("ssh.json", whySSHPolicy))
 
 	t.Step("a certificate, by its file and by its serial", func() {
 		issued := must1(d.Issue(d.Client(), d.Token(), "www.example.lab"))
@@ -276,7 +276,7 @@ func TestWhyFindsWhatNoEntryRecords(t *testing.T) {
 	d := newAuditorDesk(site.NewKMS(t, "", ""))
 	d.Generate("packages", "openpgp", "P-256")
 	d.Generate("orders", "sealing", "HMAC-256")
-	d.Decided("ssh", "create", "--file", d.TempFile("ssh.json", whySSHPolicy))
+	d.Decided("connect", "default", "--for", "ssh", "--file", d.TempFile("ssh.json", whySSHPolicy))
 	deploy := d.Machine("deploy", "enroller").Token
 
 	d.Stop()
@@ -366,7 +366,7 @@ func TestWhyReadsTheArchive(t *testing.T) {
 	t.Parallel()
 	a := newArchiving(t, "")
 	d := newAuditorDesk(a.KMS)
-	d.Decided("ssh", "create", "--file", d.TempFile("ssh.json", whySSHPolicy))
+	d.Decided("connect", "default", "--for", "ssh", "--file", d.TempFile("ssh.json", whySSHPolicy))
 	app := a.app()
 
 	document := d.signedFile("notes.txt", "text")

@@ -158,7 +158,7 @@ func TestReleaseIsSignedWithAWitnessedKey(t *testing.T) {
 	s.Start()
 	introduce(s, one)
 
-	s.Decided("key", "generate", "release", "--purpose", "document", "--algorithm", "P-256")
+	s.Decided("key", "create", "release", "--purpose", "document", "--algorithm", "P-256")
 	s.ApproveSigningLimits()
 	s.AwaitCosignedProof("", "one.example")
 	s.PutInForce(map[string]string{"server/witnessed": fmt.Sprintf(`{"keys": {"release": {"witnesses": [%q]}}}`, one.Key())})

@@ -255,10 +255,10 @@ func (c *cluster) controlFile(member string) string { return filepath.Join(c.dir
 
 func (c *cluster) setUpFeatures(n *node) {
 	for _, name := range slices.Sorted(maps.Keys(clients.Keys)) {
-		n.Decided("key", "generate", name, "--purpose", clients.Keys[name][0], "--algorithm", clients.Keys[name][1])
+		n.Decided("key", "create", name, "--purpose", clients.Keys[name][0], "--algorithm", clients.Keys[name][1])
 	}
-	n.Decided("ssh", "create", "--file", n.TempFile("ssh.json", clients.SSHPolicy))
-	n.Decided("enrol", "create", "default", "--names", "example.org", "--protocols", "est,scep")
+	n.Decided("connect", "default", "--for", "ssh", "--file", n.TempFile("ssh.json", clients.SSHPolicy))
+	n.Decided("connect", "default", "--for", "devices", "--domains", "example.org")
 	n.PutInForce(clients.Policies)
 }
 

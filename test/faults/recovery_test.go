@@ -105,14 +105,14 @@ func (c *cluster) recover(on *node, failpoint string) {
 	request := filepath.Join(c.dir, "request.json")
 	c.check(os.RemoveAll(request))
 
-	ask := []string{"audit", "recover", "--request", request, "--reason", "the database was lost"}
+	ask := []string{"recover", "audit-log-only", "--request", request, "--reason", "the database was lost"}
 	for _, other := range c.nodes {
 		if other != on {
 			ask = append(ask, "--journal", filepath.Join(other.Dir, "journal", "intents"))
 		}
 	}
 	on.Command(0, ask...)
-	c.signAndCarryOut(on, request, failpoint, "audit", "recover")
+	c.signAndCarryOut(on, request, failpoint, "recover", "audit-log-only")
 }
 
 // signAndCarryOut has the officers sign a request, and runs its command on every node.

@@ -32,7 +32,7 @@ func TestAgentClients(t *testing.T) {
 	cli := site.CommandLine{T: t, S: s}
 	p := site.NewPKCS11Page(s)
 	for name, algorithm := range map[string]string{"ec": "P-256", "rsa": "RSA-3072", "pss": "RSA-PSS-2048"} {
-		cli.Approve(nil, "key", "generate", name, "--purpose", "digest", "--algorithm", algorithm)
+		cli.Approve(nil, "key", "create", name, "--purpose", "digest", "--algorithm", algorithm)
 	}
 
 	p.Serve(program.Chancery+" agent --dir "+s.Dir+" --socket "+p.Dir+"/agent.sock --allow "+strconv.Itoa(os.Getuid())+"=ec,rsa,pss",

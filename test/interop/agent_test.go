@@ -69,8 +69,8 @@ func TestAgent(t *testing.T) {
 	cli := site.CommandLine{T: t, S: s}
 	p := site.NewPKCS11Page(s)
 	cli.Approve(nil, strings.Fields(strings.TrimPrefix(p.Block("key"), "chancery "))...)
-	cli.Approve(nil, "key", "generate", "program", "--purpose", "digest", "--algorithm", "RSA-3072")
-	cli.Approve(nil, "key", "generate", "shop", "--purpose", "digest", "--algorithm", "RSA-PSS-2048")
+	cli.Approve(nil, "key", "create", "program", "--purpose", "digest", "--algorithm", "RSA-3072")
+	cli.Approve(nil, "key", "create", "shop", "--purpose", "digest", "--algorithm", "RSA-PSS-2048")
 	p.Do(strings.TrimSpace(p.Block("token")) + " --role signer,key=shop --dir " + s.Dir)
 	p.Do(p.Block("login"))
 	agent := strings.TrimSpace(p.Block("agent")) + " --allow " + p.Worker + "=shop"

@@ -443,7 +443,7 @@ func TestAWSKMS(whole *testing.T) {
 		p.local(0, append(recovery, "--request", p.path("recovery.json"))...)
 		for _, officer := range []string{"alice", "bob"} {
 			program.Must(t, nil, p.Bin, "approve", "sign", "--file", p.path("recovery.json"), "--officer", officer,
-				"--key", p.path(officer+".pem"))
+				"--officer-key", p.path(officer+".pem"))
 		}
 		p.local(0, append(recovery, "--warrant", p.path("recovery.json"), "--admin-token", p.path("admin.token"))...)
 

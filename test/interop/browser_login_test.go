@@ -85,7 +85,7 @@ func TestLoginInProduction(t *testing.T) {
 
 	// They could be one of the officers, so nothing lets them submit a request.
 	const remedy = "log in with a passkey"
-	run(4, remedy, "key", "generate", "theirs")
+	run(4, remedy, "key", "create", "theirs")
 	run(4, remedy, "cert", "issue", "sso.example.lab", "--profile", "guarded", "--out", filepath.Join(dir, "guarded"))
 	run(4, remedy, "cert", "revoke", "--search", "example.lab", "--cause", "superseded")
 	run(4, remedy, "sign", filepath.Join(dir, "secret"))

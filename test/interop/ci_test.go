@@ -191,7 +191,7 @@ func TestJobsSignByTheirLogin(t *testing.T) {
 		if id == nil {
 			t.Fatalf("the log names no refusal:\n%s", log)
 		}
-		expect.Contains(t, "the refusal", s.Command(0, "auth", "refusals", id[1]), `["example/app"]`)
+		expect.Contains(t, "the refusal", s.Command(0, "workload", "refusals", id[1]), `["example/app"]`)
 	})
 
 	t.Run("chancery sign finds the login", func(t *testing.T) {

@@ -229,7 +229,7 @@ func TestConnectCommandKnowsEveryDoor(t *testing.T) {
 		program.Must(t, nil, program.Chancery, "people", "new-key", "jane", "--out", jane)
 		s.Decided("people", "add", "jane", "--public-key", jane+".pub", "--role", "enroller")
 
-		s.Command(0, "ssh", "sign", key+".pub", "--ca", "lab", "--as", "jane", "--as-key", jane)
+		s.Command(0, "ssh", "sign", key+".pub", "--ca", "lab", "--officer", "jane", "--officer-key", jane)
 		expect.Contains(t, "--watch", s.Command(0, "connect", "--request", id, "--watch"), "The first request has arrived")
 	})
 }

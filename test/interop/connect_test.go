@@ -54,7 +54,7 @@ func newProduction(t *testing.T, settings string, env ...string) production {
 	d.Authenticator(webauthn.AuthenticatorTransportInternal)
 
 	p := production{ca, d, dns, t}
-	link := site.LinkIn(t, ca.Run(0, "officer", "invite", "ada", "--role", "administrator", "--role", "crypto-officer"))
+	link := site.LinkIn(t, ca.Run(0, "people", "invite", "ada", "--role", "administrator", "--role", "crypto-officer"))
 	d.Do(browse.Open(link), browse.Click("#make"), browse.Click("#alone"), browse.Click("#finish"), browse.Shown("#waiting"))
 	p.vote(d.Text("#proposal-id"))
 	d.Do(browse.Click("#sign-in"), browse.Shown("#who"))
@@ -68,7 +68,7 @@ func (p production) vote(id string) {
 }
 
 func (p production) voteAs(name, id string) {
-	program.Must(p.t, nil, p.Bin, "approve", "sign", id, "--officer", name, "--key", filepath.Join(p.Dir, name+".pem"),
+	program.Must(p.t, nil, p.Bin, "approve", "sign", id, "--officer", name, "--officer-key", filepath.Join(p.Dir, name+".pem"),
 		"--server", p.Desk.S.URL(""), "--roots", filepath.Join(p.Dir, "root.pem"))
 }
 
@@ -166,15 +166,15 @@ func TestOneWishOneVote(t *testing.T) {
 		}
 	}
 	first := fmt.Sprintf("export CHANCERY_URL=%s CHANCERY_ROOT=%s/root.pem CHANCERY_TOKEN=%s\n", p.Desk.S.URL(""), p.Dir, token)
-	paste(t, p.Desk.S, t.TempDir(), first+"echo x | chancery seal - --key shop | chancery open - --out -")
+	paste(t, p.Desk.S, t.TempDir(), first+"echo x | chancery encrypt - --key shop | chancery decrypt - --out -")
 
 	// The result of a rotation does not claim that a version without a backup is in use.
 	p.Open("keys/shop/rotate")
 	p.Do(browse.Click("#draft"), browse.Click("#ask"))
 	p.voteOnPage()
 	p.Contains(p.Text("#outcome"), "version 2. Back it up before it can encrypt data")
-	rotation := program.Must(t, nil, p.Bin, "approve", "show", p.Script(`location.pathname.split('/').pop()`), "--json", "--as", "bob",
-		"--as-key", filepath.Join(p.Dir, "bob.pem"), "--server", p.Desk.S.URL(""), "--roots", filepath.Join(p.Dir, "root.pem"))
+	rotation := program.Must(t, nil, p.Bin, "approve", "show", p.Script(`location.pathname.split('/').pop()`), "--json", "--officer", "bob",
+		"--officer-key", filepath.Join(p.Dir, "bob.pem"), "--server", p.Desk.S.URL(""), "--roots", filepath.Join(p.Dir, "root.pem"))
 	p.Contains(strings.Join(strings.Fields(rotation), ""), `"current_version":1,`, `"key":"shop.v2",`, `"needs_backup":2`)
 
 	p.Desk.S.Stop()
@@ -219,23 +219,23 @@ func TestConnectCommand(t *testing.T) {
 
 	paste(t, s, dir, connect("ci", "--for", "signing", "--key", "release")["chancery-sign"])
 	s.Command(0, "verify", filepath.Join(dir, "hello.txt"))
-	out := s.Command(0, "service-account", "new-token", "typo", "--role", "signer,key=relaese")
+	out := s.Command(0, "service-account", "create", "typo", "--role", "signer,key=relaese")
 	if !strings.Contains(out, "no key relaese") {
 		t.Errorf("a token for a missing key is created silently:\n%s", out)
 	}
 	s.Command(0, "sign", s.TempFile("own.txt", "a"), "--key", "release")
 	paste(t, s, dir, connect("repo", "--purpose", "openpgp")["chancery-sign"])
 	other := filepath.Join(dir, "other.token")
-	s.Command(0, "service-account", "new-token", "other", "--role", "signer,key=release", "--out", other)
+	s.Command(0, "service-account", "create", "other", "--role", "signer,key=release", "--out", other)
 	if out, code := s.Try("sign", s.TempFile("a.txt", "a"), "--key", "release", "--token-file", other); code == 0 {
 		t.Errorf("a service account that the officers never saw signs with the build's key:\n%s", out)
 	}
 
 	paste(t, s, dir, connect("backup", "--for", "encrypt-only", "--key", "archive")["Chancery"])
 	paste(t, s, dir, connect("restore", "--for", "decrypt-only", "--key", "archive")["Chancery"])
-	paste(t, s, dir, "echo x | chancery seal - --key archive --context backup > x.sealed\n"+
-		"chancery open x.sealed --out - --context restore\n"+
-		"if chancery open x.sealed --out - --context backup; then exit 1; fi")
+	paste(t, s, dir, "echo x | chancery encrypt - --key archive --context backup > x.sealed\n"+
+		"chancery decrypt x.sealed --out - --context restore\n"+
+		"if chancery decrypt x.sealed --out - --context backup; then exit 1; fi")
 
 	for _, client := range []string{"certbot", "lego 5"} {
 		name := strings.Fields(client)[0]
@@ -309,7 +309,7 @@ func TestKeysInTheBrowser(t *testing.T) {
 	task.Step(browse.Click("#do-sign"), browse.Shown("#signed"))
 	task.Done(3)
 	s.Command(0, "verify", downloaded(d, "契約 1.pdf"))
-	s.Decided("key", "generate", "tsa", "--purpose", "timestamp")
+	s.Decided("key", "create", "tsa", "--purpose", "timestamp")
 	d.Open("sign")
 	d.Do(choose("notes.txt", "text"), browse.Click("#timestamp"), browse.Click("#do-sign"), browse.Shown("#detached"))
 	beside := filepath.Dir(downloaded(d, "notes.txt.p7s"))

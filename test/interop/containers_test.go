@@ -394,7 +394,7 @@ func (c containers) chart(whole *testing.T) {
 
 		waiting := k.createWaiting("sqlite-waiting", "small", 0)
 		waiting.Network.Shell(k.dir, kubectlExec(waiting.Container)+c.blocks["chart-restore"]+`
-			kubectl -- chancery audit recover --config /etc/chancery/chancery.yaml --request request.json --reason 'an older copy'
+			kubectl -- chancery recover audit-log-only --config /etc/chancery/chancery.yaml --request request.json --reason 'an older copy'
 			kubectl -- test -s request.json`)
 		waiting.Delete()
 	})

@@ -40,7 +40,7 @@ func qualify(p *site.OnDevices, verdict string, lines []string) {
 	t.Helper()
 
 	report, path := filepath.Join(p.Dir, "report.md"), filepath.Join(p.Dir, "profile.json")
-	out, code := program.Run(t, nil, p.Bin, "hsm", "qualify", "--config", p.Config, "--member", "one", "--out", report, "--profile", path,
+	out, code := program.Run(t, nil, p.Bin, "hsm", "qualify", "--config", p.Config, "--hsm", "one", "--out", report, "--profile", path,
 		"--algorithms", "P-384,P-521,Ed25519,RSA-2048,AES-256,HMAC-256", "--timeout", "2m")
 	if b, err := os.ReadFile(report); err != nil || !strings.Contains(string(b), verdict) {
 		t.Errorf("hsm qualify: %d %v\n%s\n%s", code, err, out, b)
@@ -70,14 +70,14 @@ func qualify(p *site.OnDevices, verdict string, lines []string) {
 // encryption seals a file and derives an AWS credential, or is refused before the vote.
 func encryption(p *site.OnDevices, possible bool) {
 	if !possible {
-		p.Says(1, "the device has no HMAC-256 keys", "key", "generate", "orders", "--purpose", "sealing")
+		p.Says(1, "the device has no HMAC-256 keys", "key", "create", "orders", "--purpose", "sealing")
 		return
 	}
 
-	p.Act("key", "generate", "orders", "--purpose", "sealing", "--members", "one")
-	p.Act("key", "generate", "aws-access", "--purpose", "secret", "--members", "one")
+	p.Act("key", "create", "orders", "--purpose", "sealing", "--hsm", "one")
+	p.Act("key", "create", "aws-access", "--purpose", "secret", "--hsm", "one")
 	at := func(name string) string { return filepath.Join(p.Dir, name) }
-	p.Run(0, "machine", "new-token", "app", "--role", "sealer,key=orders", "--role", "opener,key=orders", "--out", at("app.token"))
+	p.Run(0, "service-account", "create", "app", "--role", "sealer,key=orders", "--role", "opener,key=orders", "--out", at("app.token"))
 	if err := os.MkdirAll(at("policies/sealing"), 0o700); err != nil {
 		p.T.Fatal(err)
 	}
@@ -89,9 +89,9 @@ func encryption(p *site.OnDevices, possible bool) {
 		args = append(args, "--server", p.S.URL(""), "--roots", at("root.pem"), "--token-file", at("app.token"))
 		return program.Must(p.T, nil, p.Bin, args...)
 	}
-	asApp("seal", site.SecretFile(p.T, p.Dir, "order", "two crates"), "--key", "orders")
-	expect.Contains(p.T, "open: output", asApp("open", at("order.sealed"), "--out", "-"), "two crates")
-	if out := asApp("machine", "aws-key"); !strings.Contains(out, "CHANCERY") {
+	asApp("encrypt", site.SecretFile(p.T, p.Dir, "order", "two crates"), "--key", "orders")
+	expect.Contains(p.T, "open: output", asApp("decrypt", at("order.sealed"), "--out", "-"), "two crates")
+	if out := asApp("service-account", "aws-key"); !strings.Contains(out, "CHANCERY") {
 		p.T.Errorf("the access key: %s", out)
 	}
 }
@@ -100,9 +100,9 @@ func encryption(p *site.OnDevices, possible bool) {
 // server restarts with the device behind the fault module.
 func newAndLostKeys(p *site.OnDevices) {
 	t, d := p.T, &p.Hsm
-	p.Act("key", "generate", "papers.v1", "--purpose", "document", "--algorithm", "P-256")
+	p.Act("key", "create", "papers.v1", "--purpose", "document", "--algorithm", "P-256")
 	p.Act("key", "destroy", "papers.v1")
-	p.Run(0, "hsm", "verify")
+	p.Run(0, "hsm", "check")
 	id := p.Key("document").ID
 	which := []string{"--id", id}
 	if raw, _ := hex.DecodeString(id); hsmdevice.VendorOf(d.Module, "", "").Catalogue != nil {
@@ -129,7 +129,7 @@ func newAndLostKeys(p *site.OnDevices) {
 	}
 
 	p.Start()
-	p.Says(7, "document on one", "hsm", "verify")
+	p.Says(7, "document on one", "hsm", "check")
 	p.Act("key", "destroy", "document")
 	p.Certificate("lost-key")
 }
@@ -140,7 +140,7 @@ func badDays(p *site.OnDevices) {
 	native := once(p, hsmstore.Up).Replication == hsmstore.ReplicateNative
 	if native {
 		ctl.SetInvisible(300 * time.Millisecond)
-		p.Act("key", "generate", "late", "--purpose", "document")
+		p.Act("key", "create", "late", "--purpose", "document")
 		ctl.SetInvisible(0)
 		ctl.FailSign(pkcs11.CKR_FUNCTION_FAILED, 5)
 		p.Certificate("throttled")
@@ -154,7 +154,7 @@ func badDays(p *site.OnDevices) {
 	if m := once(p, hsmstore.Down); m.Why == "" || !strings.Contains(m.Remedy, "chancery doctor --hsm one") {
 		p.T.Errorf("without its token: %+v", m)
 	}
-	p.Says(6, "not up", "hsm", "verify")
+	p.Says(6, "not up", "hsm", "check")
 
 	replacement := ""
 	if native {
@@ -240,11 +240,11 @@ func TestInitOnSmallTwins(t *testing.T) {
 	}
 
 	p.Start()
-	p.Says(0, "0000000000000000/right", "hsm", "info", "another")
+	p.Says(0, "0000000000000000/right", "hsm", "show", "another")
 	if got := p.Key("root").Attributes[0].GivenUp; !slices.Equal(got, []string{"MODIFIABLE"}) {
 		t.Errorf("given up: %q", got)
 	}
-	p.Says(1, "the device has no P-384 keys", "key", "generate", "large", "--algorithm", "P-384", "--members", "one")
+	p.Says(1, "the device has no P-384 keys", "key", "create", "large", "--algorithm", "P-384", "--hsm", "one")
 
 	p.Others += twin("third").HSM("third")
 	p.Reconfigure()

@@ -393,8 +393,8 @@ func hopelessRequests(d *site.Desk) {
 	}
 
 	d.Contains(d.Line().Run(1, "key", "destroy", "probe-beta"), "removed with the HSM")
-	d.Contains(d.Line().Run(1, "key", "repair", "probe-beta", "--member", "beta"), "has no copy")
-	d.Line().Approve(nil, "key", "generate", "lonely", "--members", "beta") // see tokenGone
+	d.Contains(d.Line().Run(1, "key", "repair", "probe-beta", "--hsm", "beta"), "has no copy")
+	d.Line().Approve(nil, "key", "create", "lonely", "--hsm", "beta") // see tokenGone
 }
 
 // stolenKeyByCommand goes through both routes of the API: a file takes one, a search the other.
@@ -408,7 +408,7 @@ func stolenKeyByCommand(d *site.Desk) {
 
 		revoke := func(n string, flags ...string) string {
 			which := map[string]string{"file": out + n + ".pem", "search": "--search=bysearch" + n}[by]
-			return d.Line().Run(0, append([]string{"cert", "revoke", which, "--reason", "keyCompromise"}, flags...)...)
+			return d.Line().Run(0, append([]string{"cert", "revoke", which, "--cause", "keyCompromise"}, flags...)...)
 		}
 		d.Contains(revoke("0", "--only"), "2 other certificates have the same key", by+"1.example.lab", by+"2.example.lab")
 
@@ -439,7 +439,7 @@ func endpoints(d *site.Desk) {
 	d.Contains(d.Text("#endpoints tbody tr:first-child"), "shop.example.lab", "This CA")
 	click(d, "#endpoints th:nth-child(4) .sort", "[aria-sort]")
 	d.Contains(d.Text("#endpoints tbody tr:first-child"), "Another CA")
-	d.Line().Run(0, "cert", "revoke", fmt.Sprintf("%x", ours.TLS.Certificates[0].Leaf.SerialNumber.Bytes()), "--reason", "superseded")
+	d.Line().Run(0, "cert", "revoke", fmt.Sprintf("%x", ours.TLS.Certificates[0].Leaf.SerialNumber.Bytes()), "--cause", "superseded")
 	d.Contains(look(1), "revoked yes")
 	click(d, "#check", "#endpoints .badge.bad")
 
@@ -494,7 +494,7 @@ func auditor(d *site.Desk) {
 	began := quarter()
 	d.S.SQLAsNode("DELETE FROM console_session")
 	d.Authenticator(webauthn.AuthenticatorTransportInternal)
-	d.Admitted(d.Line(), site.LinkIn(d.T, d.Line().Run(0, "officer", "invite", "audrey", "--role", "auditor")))
+	d.Admitted(d.Line(), site.LinkIn(d.T, d.Line().Run(0, "people", "invite", "audrey", "--role", "auditor")))
 	d.SignIn(d.Base)
 	d.Do(chromedp.EmulateViewport(390, 800))
 

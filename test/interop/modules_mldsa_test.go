@@ -106,7 +106,7 @@ func TestModulesWithMLDSA(t *testing.T) {
 			expect.Contains(t, "doctor", doctor, "post-quantum: ML-DSA-44, ML-DSA-65, ML-DSA-87")
 
 			// The exit code follows the verdict.
-			program.Run(t, nil, p.Bin, "hsm", "qualify", "--config", p.Config, "--member", "one", "--timeout", "2m",
+			program.Run(t, nil, p.Bin, "hsm", "qualify", "--config", p.Config, "--hsm", "one", "--timeout", "2m",
 				"--algorithms", "ML-DSA-44,ML-DSA-65,ML-DSA-87", "--out", at("report.md"), "--profile", at("profile.json"))
 			expect.Contains(t, "the qualification's report", string(must1(os.ReadFile(at("report.md")))), d.verdict)
 			expect.Lacks(t, "the profile, which lists what the device lacks", string(must1(os.ReadFile(at("profile.json")))), "ML-DSA")
@@ -180,7 +180,7 @@ func openSSLVerifiesCertificates(p *site.OnDevices, openssl string) {
 // openSSLVerifiesCMS signs a file with an ML-DSA key.
 func openSSLVerifiesCMS(p *site.OnDevices, openssl string) {
 	t := p.T
-	p.Act("key", "generate", "release", "--purpose", "code", "--algorithm", "ML-DSA-87")
+	p.Act("key", "create", "release", "--purpose", "code", "--algorithm", "ML-DSA-87")
 
 	file, roots := p.Write("notes.txt", "a file"), filepath.Join(p.Dir, "roots.pem")
 	p.Run(0, "sign", file, "--key", "release")

@@ -46,7 +46,7 @@ func pastedLines(d *site.Desk) {
 	program.Signer(d.T)
 	dir := d.T.TempDir()
 	program.Must(d.T, nil, "install", "-D", program.Lego(d.T), dir+"/tools/lego")
-	d.Line().Run(5, "key", "generate", "pasted") // its page has the officers' lines
+	d.Line().Run(5, "key", "create", "pasted") // its page has the officers' lines
 	d.Open("")
 	write(d.T, dir, "FILE", []byte("# a file to sign, and a list of endpoints\n"+d.S.HTTPS+" localhost\n"))
 	write(d.T, dir, "entry-1.proof.json", []byte(d.Fetch("ledger/1/proof.json")))
@@ -206,7 +206,7 @@ func pastedShares(d *site.Desk) {
 			}
 			return strings.Contains(d.Fetch("ledger/export?format=csv&op=grant-result"), "key shared")
 		})
-	}, "key", "generate", "shared")
+	}, "key", "create", "shared")
 
 	if pasted < 2 {
 		d.T.Errorf("%d lines were run", pasted)

@@ -180,19 +180,19 @@ func adminTokenEnds(p *site.Production, s *site.Site) {
 	cli := func(token string, args ...string) (string, int) {
 		return program.Run(t, nil, p.Bin, slices.Concat(args, at, []string{filepath.Join(p.Dir, token)})...)
 	}
-	if out, code := cli("admin.token", "machine", "new-token", "early", "--role", "auditor", "--out",
+	if out, code := cli("admin.token", "service-account", "create", "early", "--role", "auditor", "--out",
 		filepath.Join(p.Dir, "early.token")); code != 0 {
-		t.Fatalf("machine new-token exits with %d, want 0: %s", code, out)
+		t.Fatalf("service-account create exits with %d, want 0: %s", code, out)
 	}
-	if out, code := cli("early.token", "officer", "list"); code != 0 {
-		t.Fatalf("officer list with the new token exits with %d, want 0: %s", code, out)
+	if out, code := cli("early.token", "people", "list"); code != 0 {
+		t.Fatalf("people list with the new token exits with %d, want 0: %s", code, out)
 	}
 
 	// alice gets a passkey.
-	out, code := cli("admin.token", "officer", "list", "--json")
+	out, code := cli("admin.token", "people", "list", "--json")
 	var v struct{ Roster quorum.UserList }
 	if err := json.Unmarshal([]byte(out), &v); code != 0 || err != nil {
-		t.Fatalf("officer list --json exits with %d, %v; want 0 and a roster: %s", code, err, out)
+		t.Fatalf("people list --json exits with %d, %v; want 0 and a roster: %s", code, err, out)
 	}
 
 	next := v.Roster.Successor()
@@ -214,15 +214,15 @@ func adminTokenEnds(p *site.Production, s *site.Site) {
 		t.Fatal(err)
 	}
 
-	out, code = cli("admin.token", "officer", "change", "--file", p.Write("roster.json", string(b)))
+	out, code = cli("admin.token", "people", "change", "--file", p.Write("roster.json", string(b)))
 	if code != 5 {
-		t.Fatalf("officer change exits with %d, want 5: %s", code, out)
+		t.Fatalf("people change exits with %d, want 5: %s", code, out)
 	}
 
 	id, _, _ := strings.Cut(out, " ")
 	for _, name := range []string{"alice", "bob"} {
 		if out, code := cli("admin.token", "approve", "sign", id, "--officer", name,
-			"--key", filepath.Join(p.Dir, name+".pem")); code != 0 {
+			"--officer-key", filepath.Join(p.Dir, name+".pem")); code != 0 {
 			t.Fatalf("approve sign exits with %d, want 0: %s", code, out)
 		}
 	}
@@ -233,15 +233,15 @@ func adminTokenEnds(p *site.Production, s *site.Site) {
 	})
 
 	// An officer comes with a CLI key alone, as when there is no token at all.
-	for _, args := range [][]string{{"officer", "list"}, {"whoami"}, {"approve", "show", id}} {
+	for _, args := range [][]string{{"people", "list"}, {"whoami"}, {"approve", "show", id}} {
 		args = append(args, "--server", s.URL(""), "--roots", filepath.Join(p.Dir, "root.pem"),
-			"--as", "bob", "--as-key", filepath.Join(p.Dir, "bob.pem"))
+			"--officer", "bob", "--officer-key", filepath.Join(p.Dir, "bob.pem"))
 		if out, code := program.Run(t, nil, p.Bin, args...); code != 0 || args[0] == "whoami" && !strings.Contains(out, "officer:bob") {
 			t.Errorf("%v as bob exits with %d; want 0, and officer:bob from whoami: %s", args, code, out)
 		}
 	}
 
-	if out, code := cli("early.token", "officer", "list"); code != 4 {
+	if out, code := cli("early.token", "people", "list"); code != 4 {
 		t.Errorf("what the token made continues: %d %s", code, out)
 	}
 	if out, code := program.Run(t, nil, p.Bin, "audit", "verify", "--config", p.Config); code != 0 {

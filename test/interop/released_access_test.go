@@ -235,7 +235,7 @@ func (c clients) handOutCertificates(held *credentials) {
 
 	held.Compromised = must1(c.certify(newKeyed(), "compromised.example"))
 	file := c.TempFile("compromised.pem", string(certfile.PEM(held.Compromised.Certificate)))
-	c.Command(0, "cert", "revoke", file, "--reason", "keyCompromise")
+	c.Command(0, "cert", "revoke", file, "--cause", "keyCompromise")
 
 	held.ExternalKey = c.newExternalKey("partner")
 }
@@ -280,7 +280,7 @@ func (c clients) newExternalKey(name string) acme.ExternalAccountBinding {
 }
 
 func (c clients) handOutToDevices(held *credentials) {
-	c.Decided("enrol", "setup", "network", "--names", "net.example", "--protocols", "est,scep")
+	c.Decided("connect", "network", "--for", "devices", "--domains", "net.example")
 	invite := func(name string) string { return c.inviteDevice(held.Account, name) }
 
 	// SCEP, by which the device is to renew too, needs RSA.
@@ -293,7 +293,7 @@ func (c clients) handOutToDevices(held *credentials) {
 func (c clients) handOutSSH(held *credentials) {
 	const policy = `{"users": {"roles": {"default": {"requesters": ["*"], "principals": ["jane"]}}},
 		"hosts": {"roles": {"default": {"principals": ["dns:*.net.example"]}}}}`
-	c.Decided("ssh", "create", "--file", c.TempFile("ssh.json", policy))
+	c.Decided("connect", "default", "--for", "ssh", "--file", c.TempFile("ssh.json", policy))
 	invite := func(name string) string { return c.inviteHost(held.Account, name) }
 
 	held.Host = must1(c.enrolHost(invite("web.net.example")))

@@ -52,7 +52,7 @@ func archiveAll(s *site.KMS) {
 // continuesArchive finds an encryption in the archive of a release, adds to that archive, and verifies the whole.
 func continuesArchive(s *site.KMS) {
 	s.T.Helper()
-	if trace := s.Command(0, "encryption", "trace", filepath.Join(s.Dir, oldReport)); !strings.Contains(trace, "app") {
+	if trace := s.Command(0, "audit", "list", "--ciphertext", filepath.Join(s.Dir, oldReport)); !strings.Contains(trace, "app") {
 		s.T.Errorf("the trace of the report does not name the account app, which encrypted it:\n%s", trace)
 	}
 

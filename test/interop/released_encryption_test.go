@@ -44,9 +44,9 @@ func encryptsInTwoVersions(s *site.KMS) {
 	}
 
 	encrypt(1)
-	s.Command(0, "seal", s.TempFile("report.txt", reportText), "--key", "orders", "--context", "year=2026",
+	s.Command(0, "encrypt", s.TempFile("report.txt", reportText), "--key", "orders", "--encryption-context", "year=2026",
 		"--token-file", s.TempFile("app.token", app.Token), "--out", filepath.Join(s.Dir, oldReport))
-	s.Decided("sealing", "rotate", "orders")
+	s.Decided("key", "rotate", "orders")
 	encrypt(2)
 	encryptsForTenants(s, app, &made)
 	s.Check(os.WriteFile(filepath.Join(s.Dir, oldCiphertexts), must1(json.Marshal(made)), 0o600))
@@ -107,7 +107,7 @@ func decryptsOld(s *site.KMS, dir string) {
 	}
 
 	report := filepath.Join(s.T.TempDir(), "report.txt")
-	s.Command(0, "open", filepath.Join(dir, oldReport), "--token-file", s.TempFile("reader.token", reader.Token), "--out", report)
+	s.Command(0, "decrypt", filepath.Join(dir, oldReport), "--token-file", s.TempFile("reader.token", reader.Token), "--out", report)
 	if got := string(must1(os.ReadFile(report))); got != reportText {
 		s.T.Errorf("the file decrypts as %q", got)
 	}

@@ -200,13 +200,13 @@ func (c *signerCA) recordLimits() {
 	c.applyPolicy("server/names", `{"permit": ["dns:example.lab", "dns:localhost", "ip:127.0.0.0/8", "ip:::1/128"]}`)
 
 	const policy = `{"users": {"ceiling": {"per_hour": %d}, "roles": {"default": {"requesters": ["*"], "principals": ["jane"]}}}}`
-	c.decide("ssh", "create", "--file", c.S.TempFile("ssh.json", fmt.Sprintf(policy, sshRate)))
+	c.decide("connect", "default", "--for", "ssh", "--file", c.S.TempFile("ssh.json", fmt.Sprintf(policy, sshRate)))
 }
 
 // recordReleases creates a key that needs an approver and the witness. Two releases are approved, and the first is signed.
 func (c *signerCA) recordReleases() {
-	c.Act("key", "generate", "release", "--purpose", "code", "--algorithm", "P-256")
-	c.Run(0, "service-account", "new-token", "build", "--role", "signer,key=release", "--out", c.path("build.token"))
+	c.Act("key", "create", "release", "--purpose", "code", "--algorithm", "P-256")
+	c.Run(0, "service-account", "create", "build", "--role", "signer,key=release", "--out", c.path("build.token"))
 	program.Must(c.T, nil, c.Bin, "people", "new-key", "rita", "--out", c.path("rita.pem"))
 	c.decide("people", "add", "rita", "--public-key", c.path("rita.pem.pub"), "--role", "approver")
 
@@ -241,13 +241,13 @@ func (c *signerCA) recordBackup() {
 	c.facts.KeptSerial = must1(c.issue("kept.example.lab")).Serial
 	c.facts.RevokedSerial = must1(c.issue("revoked.example.lab")).Serial
 	for _, account := range []string{"kept", "revoked"} {
-		c.Run(0, "service-account", "new-token", account, "--role", "registration-officer", "--out", c.path(account+".token"))
+		c.Run(0, "service-account", "create", account, "--role", "registration-officer", "--out", c.path(account+".token"))
 	}
 	c.Run(0, "backup")
 
-	c.Act("key", "generate", "later", "--purpose", "digest", "--algorithm", "P-256")
+	c.Act("key", "create", "later", "--purpose", "digest", "--algorithm", "P-256")
 	c.Run(0, "service-account", "revoke", "revoked", "--reason", "it is no longer used")
-	c.Run(0, "cert", "revoke", c.facts.RevokedSerial, "--reason", "superseded")
+	c.Run(0, "cert", "revoke", c.facts.RevokedSerial, "--cause", "superseded")
 	c.S.AwaitRevoked(c.facts.RevokedSerial)
 }
 

@@ -175,7 +175,7 @@ func TestReleasedBackup(t *testing.T) {
 		}
 
 		for _, officer := range []string{"alice", "bob"} {
-			program.Must(t, nil, c.Bin, "approve", "sign", "--file", request, "--officer", officer, "--key", c.path(officer+".pem"))
+			program.Must(t, nil, c.Bin, "approve", "sign", "--file", request, "--officer", officer, "--officer-key", c.path(officer+".pem"))
 		}
 		c.local("recover", "--ledger", c.facts.Ledger, "--key", c.path("recovery.key"), "--warrant", request)
 

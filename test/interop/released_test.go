@@ -257,25 +257,25 @@ func comesBack(s *site.Site, ledger string) {
 	}
 
 	of := []string{"--manifest", found[0], "--ledger", ledger}
-	program.Must(s.T, nil, program.Chancery, append([]string{"hsm", "rehearse", "--config", config}, of...)...)
+	program.Must(s.T, nil, program.Chancery, append([]string{"backup", "verify", "--config", config}, of...)...)
 	if isOver(s) {
 		return
 	}
 
 	of = append(of, "--old-manifest-ok") // it is as old as the release
 	request := filepath.Join(s.T.TempDir(), "request.json")
-	said := program.Must(s.T, nil, program.Chancery, append([]string{"hsm", "restore", "--request", request}, of...)...)
+	said := program.Must(s.T, nil, program.Chancery, append([]string{"recover", "from-manifest", "--request", request}, of...)...)
 	if strings.Contains(s.ReadFile(found[0]), "{\n  \"version\": 1,") != strings.Contains(said, "manifests of version 1 lack") {
 		s.T.Errorf("the request does not say what the manifest lacks:\n%s", said)
 	}
 
 	for _, officer := range []string{"officer-1", "officer-2"} {
 		program.Must(s.T, nil, program.Chancery, "approve", "sign", "--file", request, "--officer", officer,
-			"--key", filepath.Join(s.Dir, "officers", officer+".pem"))
+			"--officer-key", filepath.Join(s.Dir, "officers", officer+".pem"))
 	}
 
 	program.Must(s.T, nil, program.Chancery, append([]string{
-		"hsm", "restore", "--config", config, "--warrant", request, "--admin-token", filepath.Join(n.Dir, "admin.token"),
+		"recover", "from-manifest", "--config", config, "--warrant", request, "--admin-token", filepath.Join(n.Dir, "admin.token"),
 	}, of...)...)
 
 	n.Start()
@@ -403,9 +403,9 @@ func live(s *site.Site) {
 		s.AwaitRevoked(one.Serial)
 	}
 
-	cli.Approve(nil, "key", "generate", "builds", "--purpose", "code", "--algorithm", "P-256")
+	cli.Approve(nil, "key", "create", "builds", "--purpose", "code", "--algorithm", "P-256")
 	cli.Run(0, "sign", s.TempFile("contract.txt", "a contract"), "--key", "document")
-	cli.Run(0, "machine", "new-token", "robot", "--role", "registration-officer", "--out", filepath.Join(s.Dir, "robot.token"))
+	cli.Run(0, "service-account", "create", "robot", "--role", "registration-officer", "--out", filepath.Join(s.Dir, "robot.token"))
 	s.AcmeClient("mailto:ops@example.com")
 	encryptsInTwoVersions(c.KMS)
 	c.handOutCredentials()

@@ -207,7 +207,7 @@ func TestRenewalAndCfsslClients(whole *testing.T) {
 	}
 	t.Step("the cfssl of Debian gets certificates", func() {
 		cert := file("client.pem", []byte(own.Certificate+own.Chain))
-		s.Command(0, "machine", "add-certificate", "robot", "--cert", file("one.pem", []byte(own.Certificate)),
+		s.Command(0, "service-account", "add-certificate", "robot", "--cert", file("one.pem", []byte(own.Certificate)),
 			"--role", "registration-officer")
 		private := file("client-key.pem", keyPEM)
 		roots := filepath.Join(s.Dir, "root.pem")
@@ -236,8 +236,8 @@ func TestRenewalAndCfsslClients(whole *testing.T) {
 			"certificate_request": request("asked.example.lab"), "hosts": []string{"cfssl.example.lab"}, "profile": "tls-server",
 		})
 
-		s.Command(0, "machine", "new-token", "old-tool", "--role", "registration-officer", "--out", filepath.Join(dir, "token"))
-		auth := strings.TrimSpace(program.Must(t, nil, program.Chancery, "machine", "cfssl-key", "--token-file",
+		s.Command(0, "service-account", "create", "old-tool", "--role", "registration-officer", "--out", filepath.Join(dir, "token"))
+		auth := strings.TrimSpace(program.Must(t, nil, program.Chancery, "service-account", "cfssl-key", "--token-file",
 			filepath.Join(dir, "token")))
 		trusted = []string{"SSL_CERT_FILE=" + roots}
 		config = file("cfssl.json",

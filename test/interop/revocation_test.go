@@ -108,7 +108,7 @@ func locksTheHolderOut(whole *testing.T, s *site.Site) {
 	})
 
 	t.Step("a device that has renewed is locked out", func() {
-		c.Decided("enrol", "setup", "network", "--names", "net.example", "--protocols", "est")
+		c.Decided("connect", "network", "--for", "devices", "--domains", "net.example")
 		const name = "sw1.net.example"
 		first, second := newKeyed(), newKeyed()
 		first.Certificate = must1(device.EST(c.Client(), c.estURL("simpleenroll"), c.inviteDevice(c.Token(), name), first.csr(name))).Raw
@@ -119,7 +119,8 @@ func locksTheHolderOut(whole *testing.T, s *site.Site) {
 	})
 
 	t.Step("a key that is stolen for SSH loses its X.509 certificates", func() {
-		c.Decided("ssh", "create", "--file", c.TempFile("ssh.json", `{"users": {"roles": {"default": {"requesters": ["*"],
+		c.Decided("connect", "default", "--for", "ssh",
+			"--file", c.TempFile("ssh.json", `{"users": {"roles": {"default": {"requesters": ["*"],
 			"principals": ["jane"]}}}}`))
 		k := must1(c.certify(newKeyed(), "laptop.example"))
 		c.Command(0, "ssh", "revoke", "--key", c.TempFile("laptop.pub", sshapi.Line(k.sshSigner().PublicKey())))

@@ -165,9 +165,9 @@ func TestSignFiles(t *testing.T) {
 			"[example/app]}\n      roles: [\"signer,key=release\"]\n", ci.URL))
 	s.Start()
 	st := newSignStation(s)
-	s.Decided("key", "generate", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
-	s.Decided("key", "generate", "release", "--purpose", "code", "--algorithm", "RSA-3072")
-	s.Decided("key", "generate", "packages", "--purpose", "openpgp", "--algorithm", "RSA-3072")
+	s.Decided("key", "create", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
+	s.Decided("key", "create", "release", "--purpose", "code", "--algorithm", "RSA-3072")
+	s.Decided("key", "create", "packages", "--purpose", "openpgp", "--algorithm", "RSA-3072")
 
 	t.Run("keys that cannot sign", func(t *testing.T) { // officers are not asked for them
 		for _, wrong := range [][3]string{
@@ -177,7 +177,7 @@ func TestSignFiles(t *testing.T) {
 			{"ocsp", "P-521", "P-384"},
 		} {
 			for _, dry := range []string{"--dry-run=false", "--dry-run"} {
-				if out, code := program.Run(t, nil, program.Chancery, "key", "generate", "never", "--purpose", wrong[0], "--algorithm",
+				if out, code := program.Run(t, nil, program.Chancery, "key", "create", "never", "--purpose", wrong[0], "--algorithm",
 					wrong[1],
 					dry, "--dir", s.Dir); code != 2 || !strings.Contains(out, wrong[2]) {
 					t.Errorf("a key for %s on %s: exit %d, %s", wrong[0], wrong[1], code, out)
@@ -185,14 +185,14 @@ func TestSignFiles(t *testing.T) {
 			}
 		}
 
-		if out, code := program.Run(t, nil, program.Chancery, "key", "generate", "never", "--purpose", "ocsp", "--algorithm", "Ed25519",
+		if out, code := program.Run(t, nil, program.Chancery, "key", "create", "never", "--purpose", "ocsp", "--algorithm", "Ed25519",
 			"--dir",
 			s.Dir); code == 5 || !strings.Contains(out, "name the one HSM") {
 			t.Errorf("a key that its members cannot share: exit %d, %s", code, out)
 		}
 
-		s.Command(2, "key", "generate", "never", "--purpose", "issuer", "--subject", "CN=Never", "--algorithm", "Ed25519", "--dry-run")
-		s.Command(0, "key", "generate", "never", "--purpose", "code", "--algorithm", "RSA-3072", "--dry-run")
+		s.Command(2, "key", "create", "never", "--purpose", "issuer", "--subject", "CN=Never", "--algorithm", "Ed25519", "--dry-run")
+		s.Command(0, "key", "create", "never", "--purpose", "code", "--algorithm", "RSA-3072", "--dry-run")
 	})
 	t.Run("program, document, file", func(t *testing.T) {
 		st := st.with(t)
@@ -326,7 +326,7 @@ func TestSignFiles(t *testing.T) {
 		st.run(0, "verify", doc)
 
 		second := st.file("second.pdf", onePage())
-		waits := exec.Command(st.program, "sign", second, "--key", "document", "--wait-approval", "--json")
+		waits := exec.Command(st.program, "sign", second, "--key", "document", "--wait", "--json")
 		said := &program.Output{}
 		var result bytes.Buffer
 		waits.Env, waits.Stderr, waits.Stdout = append(os.Environ(), st.env...), said, &result
@@ -341,7 +341,7 @@ func TestSignFiles(t *testing.T) {
 			Timestamped bool
 		}
 		if err := waits.Wait(); err != nil || json.Unmarshal(result.Bytes(), &made) != nil || made.File != second || !made.Timestamped {
-			t.Errorf("--wait-approval = %v, want the second file signed, with a time-stamp: %s %s", err, said, &result)
+			t.Errorf("--wait = %v, want the second file signed, with a time-stamp: %s %s", err, said, &result)
 		}
 		st.run(0, "verify", second)
 	})
@@ -363,7 +363,7 @@ func TestSignFiles(t *testing.T) {
 
 		serial := site.Certificate(t,
 			st.file("release.pem", []byte(st.run(0, "policy", "explain", "release", "--public")))).SerialNumber.Text(16)
-		s.Command(0, "cert", "revoke", serial, "--reason", "superseded")
+		s.Command(0, "cert", "revoke", serial, "--cause", "superseded")
 		s.AwaitRevoked(serial)
 		expect.Contains(t, "verify", st.run(7, "verify", notes), "revoked") // no time-stamp shows that it was made before
 

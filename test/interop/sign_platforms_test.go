@@ -30,8 +30,8 @@ func TestSignPlatformPackages(t *testing.T) {
 	s.OwnGenesis = true // verify fetches the CRL that the issuer's certificate names
 	s.Start()
 	certifyByRSA(s)
-	s.Decided("key", "generate", "tsa", "--purpose", "timestamp", "--algorithm", "RSA-3072")
-	s.Decided("key", "generate", "release", "--purpose", "code", "--algorithm", "RSA-3072")
+	s.Decided("key", "create", "tsa", "--purpose", "timestamp", "--algorithm", "RSA-3072")
+	s.Decided("key", "create", "release", "--purpose", "code", "--algorithm", "RSA-3072")
 
 	st := newSignStation(s)
 	t.Run("MSIX", func(t *testing.T) { signsMSIX(st.with(t)) })
@@ -152,7 +152,7 @@ func signsAPK(s *site.Site, st *signStation) {
 	expect.Contains(st.t, "sign with the usual certificate",
 		st.run(0, "sign", bundle, "--key", "release", "--format", "jar", "--out", filepath.Join(st.dir, "short.aab")), "2033-10-22")
 
-	s.Decided("key", "generate", "android", "--purpose", "code", "--algorithm", "P-256")
+	s.Decided("key", "create", "android", "--purpose", "code", "--algorithm", "P-256")
 	for _, file := range androidPolicies.FindAllStringSubmatch(string(st.read(filepath.Join(signingPages, "README.md"))), -1) {
 		st.file(file[1], []byte(file[2]))
 	}
@@ -177,7 +177,7 @@ func signsAPK(s *site.Site, st *signStation) {
 	st.refuses("digest mismatch", "apksigner", "verify", path)
 
 	s.PutInForce(map[string]string{"signing/later": `{"profile": "android"}`})
-	out, _ = s.Try("key", "generate", "later", "--purpose", "code", "--algorithm", "P-384")
+	out, _ = s.Try("key", "create", "later", "--purpose", "code", "--algorithm", "P-384")
 	expect.Contains(st.t, "a key of an algorithm that the profile lacks", out, "profile android")
 
 	serial := site.Certificate(st.t, filepath.Join(st.dir, "android.pem")).SerialNumber.Text(16)
@@ -187,7 +187,7 @@ func signsAPK(s *site.Site, st *signStation) {
 
 // signsAPKWithOneApproval checks that the two uses of the key need one vote, and count once.
 func signsAPKWithOneApproval(s *site.Site, st *signStation) {
-	s.Decided("key", "generate", "approved", "--purpose", "code", "--algorithm", "P-256")
+	s.Decided("key", "create", "approved", "--purpose", "code", "--algorithm", "P-256")
 	s.PutInForce(map[string]string{"signing/approved": `{"approval": true, "total": 1}`})
 	path := st.file("app.apk", packages.APK(st.t, 24))
 

@@ -170,7 +170,8 @@ func newSSHMachine(t testing.TB) *sshMachine {
 const sshKeygen = "ssh-keygen -q -t ed25519 -N '' -f "
 
 func (m *sshMachine) createCA(keys, algorithm string) {
-	m.Decided("ssh", "create", "--algorithm", algorithm, "--file", m.TempFile("ssh.json", fmt.Sprintf(sshPolicy, m.account, keys)))
+	m.Decided("connect", "default", "--for", "ssh", "--algorithm", algorithm,
+		"--file", m.TempFile("ssh.json", fmt.Sprintf(sshPolicy, m.account, keys)))
 }
 
 // block returns a block of the page, as it is on this machine.

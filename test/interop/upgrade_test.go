@@ -32,7 +32,7 @@ func TestBesidePreviousVersion(t *testing.T) {
 		defer func() { program.Chancery = current }()
 		program.Chancery = previous
 		old.Start()
-		old.Decided("key", "generate", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
+		old.Decided("key", "create", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
 	}(program.Chancery)
 
 	l := old.Load(2)

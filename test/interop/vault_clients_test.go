@@ -141,7 +141,7 @@ func (c vaultClients) script(t *testing.T, name string, env ...string) loopback.
 	}
 
 	write(t, dir, "etc/ssl/chancery-root.pem", []byte(c.Read("root.pem")))
-	write(t, dir, "deploy.token", []byte(c.token+"\n")) // as machine new-token writes it
+	write(t, dir, "deploy.token", []byte(c.token+"\n")) // as service-account create writes it
 	return loopback.Script{
 		Text: `. "$SCRIPTS/common.sh"; . "$SCRIPTS/` + name + `.sh"`,
 		Dir:  dir,

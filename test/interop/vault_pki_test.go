@@ -64,7 +64,7 @@ func chanceryWithPKI(t *testing.T, jobsPEM []byte, values map[string]string) *pk
 		"logins/approle": `{"method": "approle", "ttl": "1h", "max_ttl": "4h"}`,
 	})
 
-	s.Decided("ssh", "create", "--file", s.TempFile("ssh.json", `{
+	s.Decided("connect", "default", "--for", "ssh", "--file", s.TempFile("ssh.json", `{
 		"users": {"roles": {
 			"apps": {"requesters": ["machine:app/*"], "principals": ["deploy", "app-*"], "ttl": "2h", "max_ttl": "4h",
 				"extensions": ["permit-pty", "permit-user-rc"]}}},

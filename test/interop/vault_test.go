@@ -37,10 +37,10 @@ func TestVaultAnswersAsWeDo(t *testing.T) {
 	c := comparison{t: t, original: original.send, ours: ours.send, observed: map[string][2]int{}}
 	c.compare(vaultRequestsWithoutKeys)
 	s.Generate("orders", "sealing", "HMAC-256")
-	s.Decided("sealing", "rotate", "orders")
+	s.Decided("key", "rotate", "orders")
 	s.Generate("release", "digest", "P-256")
 	s.Generate("pss", "digest", "RSA-PSS-2048")
-	s.Decided("key", "generate", "edwards", "--purpose", "digest", "--algorithm", "Ed25519", "--hsm", "alpha")
+	s.Decided("key", "create", "edwards", "--purpose", "digest", "--algorithm", "Ed25519", "--hsm", "alpha")
 	s.Generate("old", "sealing", "HMAC-256")
 	s.PutInForce(map[string]string{"sealing/orders": `{"family": {"names": ["t-*"], "creators": ["machine:app/*"]}}`})
 	original.must("keys/edwards", `{"type": "ed25519"}`)

@@ -48,7 +48,7 @@ func TestPeopleEncryptOnlyToEndorsedKeys(whole *testing.T) {
 
 		share := func(officer, fingerprint string) []string {
 			key := filepath.Join(p.Dir, officer+".pem")
-			return []string{"hsm", "share", "vault", "--officer", officer, "--key", key, "--signer", fingerprint}
+			return []string{"hsm", "share", "vault", "--officer", officer, "--officer-key", key, "--signer", fingerprint}
 		}
 		p.Says(7, "Nothing was encrypted", share("alice", wrong)...)
 		p.Says(0, "0 of 2 received", "hsm", "ceremonies")

@@ -79,7 +79,7 @@ func giveShares(p *site.WithSigner, member string) {
 
 	await.Until(p.T, "a ceremony waits for shares", func() bool { return strings.Contains(p.Run(0, "hsm", "ceremonies"), member) })
 	for _, name := range []string{"alice", "bob"} {
-		p.Run(0, "hsm", "share", member, "--officer", name, "--key", filepath.Join(p.Dir, name+".pem"))
+		p.Run(0, "hsm", "share", member, "--officer", name, "--officer-key", filepath.Join(p.Dir, name+".pem"))
 	}
 }
 
@@ -90,8 +90,8 @@ func TestEveryCeremonyWorksBehindTheSigner(whole *testing.T) {
 	p.Found()
 
 	t.Step("a key is generated, copied and backed up", func() {
-		p.Act("key", "generate", "contracts", "--purpose", "document", "--algorithm", "P-256")
-		p.Act("key", "generate", "orders", "--purpose", "sealing")
+		p.Act("key", "create", "contracts", "--purpose", "document", "--algorithm", "P-256")
+		p.Act("key", "create", "orders", "--purpose", "sealing")
 		p.Run(0, "hsm", "backup", "far", "--out", filepath.Join(p.Dir, "manifest"), "--verify")
 	})
 
@@ -100,7 +100,7 @@ func TestEveryCeremonyWorksBehindTheSigner(whole *testing.T) {
 		program.Must(t, nil, "mv", pin, pin+".away")
 		defer program.Must(t, nil, "mv", pin+".away", pin)
 
-		shown := p.Run(5, "key", "generate", "forgotten", "--purpose", "document", "--algorithm", "P-256")
+		shown := p.Run(5, "key", "create", "forgotten", "--purpose", "document", "--algorithm", "P-256")
 		expect.Contains(t, "the request", shown, "SO PINs are needed for beta")
 	})
 
@@ -125,7 +125,7 @@ func TestEveryCeremonyWorksBehindTheSigner(whole *testing.T) {
 
 	t.Step("a key is adopted and destroyed", func() {
 		foreignKey(p, "alpha", "old", "0badc0de")
-		p.Act("key", "adopt", "old", "--member", "alpha", "--cka-id", "0badc0de", "--purpose", "document", "--algorithm", "P-256",
+		p.Act("key", "adopt", "old", "--hsm", "alpha", "--cka-id", "0badc0de", "--purpose", "document", "--algorithm", "P-256",
 			"--accept", "DECRYPT=true,MODIFIABLE=true,UNWRAP=true,WRAP=true")
 		p.Run(0, "key", "disable", "old", "--reason", "it is replaced")
 		p.Act("key", "destroy", "old")
@@ -139,7 +139,7 @@ func TestEveryCeremonyWorksBehindTheSigner(whole *testing.T) {
 		if after := p.Signer(0, "status"); after == before {
 			t.Errorf("the signer has not learnt of the new officers:\n%s", after)
 		}
-		p.Act("key", "generate", "later", "--purpose", "document", "--algorithm", "P-256")
+		p.Act("key", "create", "later", "--purpose", "document", "--algorithm", "P-256")
 	})
 
 	t.Step("an offline HSM joins, is activated by shares, and ends with the signer", func() {
@@ -164,8 +164,8 @@ func TestEveryCeremonyWorksBehindTheSigner(whole *testing.T) {
 
 		// The server first sees only that a worker has ended. It learns the cause when it tries to start the next one.
 		for _, member := range []string{"alpha", "beta", "gamma"} {
-			await.Until(t, "hsm info names the signer", func() bool {
-				return strings.Contains(p.Run(0, "hsm", "info", member), "chancery-hsm")
+			await.Until(t, "hsm show names the signer", func() bool {
+				return strings.Contains(p.Run(0, "hsm", "show", member), "chancery-hsm")
 			})
 		}
 		expect.Contains(t, "doctor", asRoot(p, 8, "doctor", "--hsm", "alpha"), "✗ signer")

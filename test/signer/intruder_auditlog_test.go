@@ -85,7 +85,9 @@ func expectOnCRL(p *site.WithSigner, serial string) {
 // with the log, names the certificate, and stops.
 func TestIntruderCannotHideACertificate(whole *testing.T) {
 	whole.Parallel()
-	in := takeOver(whole, func(p *site.WithSigner) { p.Act("ssh", "create", "--file", p.Write("ssh.json", deployRole)) })
+	in := takeOver(whole, func(p *site.WithSigner) {
+		p.Act("connect", "default", "--for", "ssh", "--file", p.Write("ssh.json", deployRole))
+	})
 	t := story.Of(whole)
 
 	w, _ := in.worker("alpha", in.pinned("issuing"), in.pinned("ssh-user"))
@@ -242,9 +244,9 @@ func TestIntruderCannotHideACertificateInAFork(t *testing.T) {
 	expect.Contains(t, "chancery-hsm status", in.Signer(7, "status"), "the audit log has forked")
 
 	b := &backedUp{WithSigner: in.WithSigner, request: filepath.Join(in.Dir, "recovery.json")}
-	asRoot(in.WithSigner, 0, "audit", "recover", "--request", b.request, "--reason", "a fork")
+	asRoot(in.WithSigner, 0, "recover", "audit-log-only", "--request", b.request, "--reason", "a fork")
 	b.signRequest()
-	asRoot(in.WithSigner, 0, "audit", "recover", "--warrant", b.request)
+	asRoot(in.WithSigner, 0, "recover", "audit-log-only", "--warrant", b.request)
 
 	in.Signer(0, "acknowledge")
 	in.Start()
@@ -258,7 +260,7 @@ func TestIntruderCannotHideACertificateInAFork(t *testing.T) {
 func TestIntruderCannotWithholdADecision(whole *testing.T) {
 	whole.Parallel()
 	in := takeOver(whole, func(p *site.WithSigner) {
-		p.Act("key", "generate", "release", "--purpose", "code", "--algorithm", "P-256")
+		p.Act("key", "create", "release", "--purpose", "code", "--algorithm", "P-256")
 		act(p, apply(p, "signing/release", `{"approval": true}`)...)
 	})
 	t := story.Of(whole)

@@ -70,8 +70,8 @@ func TestIntruderGetsNothingThatNeedsApproval(whole *testing.T) {
 	whole.Parallel()
 
 	in := takeOver(whole, func(p *site.WithSigner) {
-		p.Act("key", "generate", "release", "--purpose", "code", "--algorithm", "P-256")
-		p.Act("key", "generate", "nightly", "--purpose", "code", "--algorithm", "P-256")
+		p.Act("key", "create", "release", "--purpose", "code", "--algorithm", "P-256")
+		p.Act("key", "create", "nightly", "--purpose", "code", "--algorithm", "P-256")
 		act(p, apply(p, "signing/release", `{"approval": true}`)...)
 		act(p, apply(p, "profiles/voted", `{"approval": true, `+labProfile("2y")[1:])...)
 		decide(p, ceremonyOf(p, `intermediate: {name: lab, issuer: root, subject: {CN: Lab}}`)...)

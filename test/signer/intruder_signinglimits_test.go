@@ -101,9 +101,9 @@ func TestIntruderStaysBelowTheSigningLimits(whole *testing.T) {
 
 	var wide signlimit.Entries // from the time when the profile lab allowed four years
 	in := takeOver(whole, func(p *site.WithSigner) {
-		p.Act("ssh", "create", "--file", p.Write("ssh.json", deployRole))
+		p.Act("connect", "default", "--for", "ssh", "--file", p.Write("ssh.json", deployRole))
 		act(p, apply(p, "profiles/lab", labProfile("4y"))...)
-		p.Act("key", "generate", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
+		p.Act("key", "create", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
 		wide = signingLimitsOf(p)
 
 		act(p, apply(p, "profiles/lab", labProfile("2y"))...)

@@ -147,7 +147,7 @@ func TestCAWithOneUserMovesOver(whole *testing.T) {
 	})
 
 	t.Step("an upgrade asks for them once", func() {
-		early := ask(p, "key", "generate", "early", "--purpose", "document", "--algorithm", "P-256")
+		early := ask(p, "key", "create", "early", "--purpose", "document", "--algorithm", "P-256")
 		expect.Lacks(t, "a request without ceilings", p.Run(0, "approve", "show", early, "--json"), `"terms"`)
 		p.Run(0, "approve", "cancel", early)
 
@@ -208,7 +208,7 @@ func TestCAWithOneUserMovesOver(whole *testing.T) {
 		p.StartSigner()
 		p.Start()
 		awaitCheckpoint(p, 2)
-		p.Act("key", "generate", "later", "--purpose", "document", "--algorithm", "P-256")
+		p.Act("key", "create", "later", "--purpose", "document", "--algorithm", "P-256")
 
 		expect.Equal(t, "the signer's officers", digestAfter(t, "Officers", p.Signer(0, "status")), officers)
 		if status := p.Run(0, "status"); strings.Contains(status, "signer.md") {
@@ -257,7 +257,7 @@ func TestOperatorsCommandsWorkWithASigner(whole *testing.T) {
 
 		asRoot(p, 0, "config", "check")
 		asRoot(p, 8, "doctor") // the signer is stopped
-		asRoot(p, 0, "hsm", "rehearse", "--manifest", filepath.Join(p.Dir, "manifests"), "--ledger", ledger, "--out", p.Dir+"/report.md")
+		asRoot(p, 0, "backup", "verify", "--manifest", filepath.Join(p.Dir, "manifests"), "--ledger", ledger, "--out", p.Dir+"/report.md")
 
 		profile := filepath.Join(p.Dir, "alpha.profile")
 		asRoot(p, 0, "hsm", "qualify", "--hsm", "alpha", "--algorithms", "P-384", "--profile", profile)

@@ -82,7 +82,8 @@ func (b *backedUp) signRequest() {
 	b.T.Helper()
 
 	for _, name := range []string{"alice", "bob"} {
-		program.Must(b.T, nil, b.Bin, "approve", "sign", "--file", b.request, "--officer", name, "--key", filepath.Join(b.Dir, name+".pem"))
+		program.Must(b.T, nil, b.Bin, "approve", "sign", "--file", b.request, "--officer", name,
+			"--officer-key", filepath.Join(b.Dir, name+".pem"))
 	}
 }
 
@@ -104,7 +105,8 @@ func TestRecoveriesWithASigner(whole *testing.T) {
 	t.Step("a rehearsal leaves the signer's files alone", func() {
 		b.crash(2)
 		before := signerFiles(b.WithSigner)
-		expect.Contains(t, "the rehearsal", b.run("--rehearse"), "The backup HSM far has proved its keys")
+		said := asRoot(b.WithSigner, 0, "backup", "verify", "--ledger", b.ledger, "--key", b.key)
+		expect.Contains(t, "the rehearsal", said, "The backup HSM far has proved its keys")
 		expect.Equal(t, "the signer's files", signerFiles(b.WithSigner), before)
 	})
 
@@ -126,7 +128,7 @@ func TestRecoveriesWithASigner(whole *testing.T) {
 		expectSignersOwn(b.WithSigner, "hsm-alpha.journal")
 		expectSignersOwn(b.WithSigner, "hsm-backup-far.journal.mandates")
 		b.resume(2)
-		b.Act("key", "generate", "later", "--purpose", "document", "--algorithm", "P-256")
+		b.Act("key", "create", "later", "--purpose", "document", "--algorithm", "P-256")
 		asRoot(b.WithSigner, 0, "audit", "verify")
 	})
 
@@ -208,7 +210,7 @@ func TestSingleProceduresWithASigner(whole *testing.T) {
 		return asRoot(b.WithSigner, 0, append(command, "--warrant", b.request)...)
 	}
 
-	t.Step("audit recover", func() {
+	t.Step("recover audit-log-only", func() {
 		database := filepath.Join(b.Dir, "database")
 		b.S.Stop()
 		program.Must(t, nil, "cp", "-a", database, database+".old")
@@ -217,7 +219,7 @@ func TestSingleProceduresWithASigner(whole *testing.T) {
 
 		b.lose("database")
 		program.Must(t, nil, "mv", database+".old", database)
-		decide([]string{"audit", "recover"}, "--reason", "an old copy")
+		decide([]string{"recover", "audit-log-only"}, "--reason", "an old copy")
 		b.resume(2)
 	})
 
@@ -234,14 +236,15 @@ func TestSingleProceduresWithASigner(whole *testing.T) {
 		expect.Contains(t, "audit surplus", asRoot(b.WithSigner, 7, "audit", "surplus", "--counts", counts), "made outside it")
 	})
 
-	t.Step("hsm replace", func() {
+	t.Step("recover replace-hsms", func() {
 		b.S.Stop()
 		b.StopSigner(syscall.SIGTERM)
 		b.HSMs = b.Backups
 		b.Backups = ""
 		b.Reconfigure()
 
-		expect.Contains(t, "hsm replace", decide([]string{"hsm", "replace", "--hsm", "far", "--ledger", b.ledger}), "is now HSM far")
+		expect.Contains(t, "recover replace-hsms", decide([]string{"recover", "replace-hsms", "--hsm", "far", "--ledger", b.ledger}),
+			"is now HSM far")
 		b.resume(1)
 	})
 }
@@ -280,9 +283,9 @@ func TestRecoveryTakesFromTheSignerWhatAllJournalsHaveLost(t *testing.T) {
 			program.Must(t, nil, "cp", "-a", filepath.Join(copies, folder), p.Dir)
 		}
 		b.lose("recovery.json")
-		report = asRoot(p, 0, "audit", "recover", "--request", b.request, "--reason", "a test")
+		report = asRoot(p, 0, "recover", "audit-log-only", "--request", b.request, "--reason", "a test")
 		b.signRequest()
-		asRoot(p, 0, "audit", "recover", "--warrant", b.request)
+		asRoot(p, 0, "recover", "audit-log-only", "--warrant", b.request)
 		p.Start()
 		return report
 	}

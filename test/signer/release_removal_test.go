@@ -16,9 +16,9 @@ func TestRemovingAnOfficerDuringAReleaseIsNoIntrusion(t *testing.T) {
 	p.Found()
 
 	carol := filepath.Join(p.Dir, "carol.pem")
-	program.Must(t, nil, p.Bin, "officer", "new-key", "carol", "--out", carol)
-	act(p, "officer", "add", "carol", "--public", carol+".pub", "--role", "crypto-officer")
-	p.Act("key", "generate", "release", "--purpose", "code", "--algorithm", "P-256")
+	program.Must(t, nil, p.Bin, "people", "new-key", "carol", "--out", carol)
+	act(p, "people", "add", "carol", "--public-key", carol+".pub", "--role", "crypto-officer")
+	p.Act("key", "create", "release", "--purpose", "code", "--algorithm", "P-256")
 	act(p, apply(p, "signing/release", `{"approval": true}`)...)
 
 	const files = 200
@@ -30,7 +30,7 @@ func TestRemovingAnOfficerDuringAReleaseIsNoIntrusion(t *testing.T) {
 	later, collectLater := askToSign(p, "sign", p.Write("later.txt", "later"), "--key", "release")
 	expect.Equal(t, "a release that begins later", p.Approve(later).State, "done")
 
-	removal := ask(p, "officer", "remove", "carol")
+	removal := ask(p, "people", "remove", "carol")
 	p.Run(0, append([]string{"approve", "sign", removal}, as(p, "alice")...)...)
 	signed := make(chan string)
 	go func() {

@@ -55,7 +55,7 @@ func TestHonestServerCertifiesUnderSignedApprovals(whole *testing.T) {
 	p := site.NewWithSigner(whole)
 	t := story.Of(whole)
 	p.Found()
-	p.Act("key", "generate", "responder", "--purpose", "ocsp", "--algorithm", "P-256")
+	p.Act("key", "create", "responder", "--purpose", "ocsp", "--algorithm", "P-256")
 
 	t.Step("a root, and a CA below it with a key in another HSM", func() {
 		_, shown := decide(p, ceremonyOf(p, `root: {name: second, subject: {CN: Second}, members: [alpha]}`)...)
@@ -72,7 +72,7 @@ func TestHonestServerCertifiesUnderSignedApprovals(whole *testing.T) {
 
 	t.Step("a CA whose key is elsewhere", func() {
 		_, shown := decide(p, "ca", "sign", "mesh", "--csr", newCSR(p, "Mesh"), "--issuer", "root", "--permit", "dns:mesh.example",
-			"--validity", "1y")
+			"--valid-for", "1y")
 		expect.Contains(t, "the request", shown, "for up to 1y; subject CN=Mesh")
 	})
 
@@ -81,7 +81,7 @@ func TestHonestServerCertifiesUnderSignedApprovals(whole *testing.T) {
 		act(p, apply(p, "profiles/voted", profile)...)
 
 		out := filepath.Join(p.Dir, "voted")
-		_, shown := decide(p, "cert", "issue", "www.lab.example", "--profile", "voted", "--lifetime", "400d", "--out", out)
+		_, shown := decide(p, "cert", "issue", "www.lab.example", "--profile", "voted", "--valid-for", "400d", "--out", out)
 		expect.Contains(t, "the request", shown, "for up to 1y35d; subject CN=www.lab.example; usages digitalSignature, serverAuth")
 	})
 
@@ -145,8 +145,8 @@ func TestHonestServerSignsUnderSignedApprovals(whole *testing.T) {
 	p := site.NewWithSigner(whole)
 	t := story.Of(whole)
 	p.Found()
-	p.Act("key", "generate", "release", "--purpose", "code", "--algorithm", "P-256")
-	p.Act("key", "generate", "packages", "--purpose", "openpgp", "--algorithm", "P-256")
+	p.Act("key", "create", "release", "--purpose", "code", "--algorithm", "P-256")
+	p.Act("key", "create", "packages", "--purpose", "openpgp", "--algorithm", "P-256")
 
 	t.Step("the officers approve one file, in each kind of message", func() {
 		act(p, apply(p, "signing/release", `{"approval": true}`)...)
@@ -171,7 +171,7 @@ func TestHonestServerSignsUnderSignedApprovals(whole *testing.T) {
 		content := []release.File{{Name: "a.txt", Statement: statement}}
 		nupkg := release.File{Name: "app.nupkg", Package: &release.Package{SHA256: digest, Format: "nuget", Files: content}}
 
-		p.Act("key", "generate", "windows", "--purpose", "code", "--algorithm", "RSA-3072")
+		p.Act("key", "create", "windows", "--purpose", "code", "--algorithm", "RSA-3072")
 		act(p, apply(p, "signing/windows", `{"approval": true}`)...)
 		err := post(p, "/api/v1/sign/releases", signapi.ReleaseRequest{Key: "windows", Files: []release.File{nupkg}}, nil)
 		expect.Error(t, "asking for it", err, "sign the files before you pack them")

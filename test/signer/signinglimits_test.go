@@ -90,7 +90,7 @@ func spendRate(p *site.WithSigner, root string) {
 	await.Until(p.T, root+" has reached its rate", func() bool {
 		signed++
 		name := fmt.Sprintf("below-%s-%d", root, signed)
-		sign := []string{"ca", "sign", name, "--csr", newCSR(p, name), "--issuer", root, "--permit", "dns:lab.example", "--validity", "1y"}
+		sign := []string{"ca", "sign", name, "--csr", newCSR(p, name), "--issuer", root, "--permit", "dns:lab.example", "--valid-for", "1y"}
 		outcome := p.Approve(ask(p, append(sign, as(p, "carol")...)...))
 		return strings.Contains(outcome.Reason, "has reached its hourly signing limit")
 	})
@@ -196,7 +196,7 @@ func TestHonestServerStaysBelowItsSigningLimits(whole *testing.T) {
 	})
 
 	t.Step("a revocation reaches the CRL and OCSP", func() {
-		p.Act("key", "generate", "responder", "--purpose", "ocsp", "--algorithm", "P-256")
+		p.Act("key", "create", "responder", "--purpose", "ocsp", "--algorithm", "P-256")
 		act(p, apply(p, "issuers/issuing", `{"ocsp": {"enabled": true, "key": "responder"}}`)...)
 
 		c := must(issue(p, "", "tls-server", labHost))
@@ -224,12 +224,12 @@ func TestHonestServerStaysBelowItsSigningLimits(whole *testing.T) {
 
 	t.Step("requests outlast new colleagues", func() {
 		profile := ask(p, apply(p, "profiles/lab", labProfile("3y"))...)
-		key := ask(p, "key", "generate", "earlier", "--purpose", "document", "--algorithm", "P-256")
+		key := ask(p, "key", "create", "earlier", "--purpose", "document", "--algorithm", "P-256")
 
 		var colleagues []string
 		for _, name := range []string{"dana", "erin"} {
 			file := filepath.Join(t.TempDir(), name+".pem")
-			program.Must(t, nil, program.Chancery, "people", "new", name, "--out", file)
+			program.Must(t, nil, program.Chancery, "people", "new-key", name, "--out", file)
 			colleagues = append(colleagues, ask(p, "people", "add", name, "--public-key", file+".pub", "--role", "auditor"))
 		}
 
@@ -244,13 +244,13 @@ func TestHonestServerStaysBelowItsSigningLimits(whole *testing.T) {
 	})
 
 	t.Step("an SSH role signs", func() {
-		p.Act("ssh", "create", "--file", p.Write("ssh.json", deployRole))
+		p.Act("connect", "default", "--for", "ssh", "--file", p.Write("ssh.json", deployRole))
 		order := sshapi.SignRequest{PublicKey: string(ssh.MarshalAuthorizedKey(newSSHKey())), Principals: []string{"deploy"}}
 		expect.Outcome(t, "an SSH certificate", post(p, sshapi.SignKey.Path, order, nil), "")
 	})
 
 	t.Step("a new key signs, and so does its next version", func() {
-		p.Act("key", "generate", "release", "--purpose", "code", "--algorithm", "P-256")
+		p.Act("key", "create", "release", "--purpose", "code", "--algorithm", "P-256")
 		p.Run(0, "sign", p.Write("one.txt", "one"), "--key", "release")
 
 		p.Act("key", "rotate", "release")
@@ -258,7 +258,7 @@ func TestHonestServerStaysBelowItsSigningLimits(whole *testing.T) {
 	})
 
 	t.Step("timestamps are made in batches, where a time service keeps the clock", func() {
-		p.Act("key", "generate", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
+		p.Act("key", "create", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
 		for _, err := range stampAtOnce(p.HTTP, 20) {
 			if err != nil && !strings.Contains(err.Error(), "clock") {
 				t.Errorf("a timestamp: %v", err)
@@ -267,7 +267,7 @@ func TestHonestServerStaysBelowItsSigningLimits(whole *testing.T) {
 	})
 
 	t.Step("a new key encrypts and decrypts", func() {
-		p.Act("key", "generate", "orders", "--purpose", "sealing")
+		p.Act("key", "create", "orders", "--purpose", "sealing")
 		p.Run(0, "hsm", "backup", "far", "--out", filepath.Join(p.Dir, "manifest"))
 
 		file := p.Write("order.txt", "seven pumps")
@@ -286,17 +286,17 @@ func TestHonestServerStaysBelowItsSigningLimits(whole *testing.T) {
 		_, err = issue(p, "", "service", x509.CertificateRequest{Subject: pkix.Name{CommonName: "vault"}})
 		expect.Error(t, "a foreign host as the CN", err, "does not allow the name")
 
-		p.Act("key", "generate", "nightly", "--purpose", "code", "--algorithm", "P-256")
+		p.Act("key", "create", "nightly", "--purpose", "code", "--algorithm", "P-256")
 		p.Run(0, "sign", p.Write("three.txt", "three"), "--key", "nightly")
 	})
 
 	t.Step("the key of SCEP gets its certificate", func() {
-		p.Act("key", "generate", "scep-ra", "--purpose", "envelope", "--algorithm", "RSA-OAEP-2048")
+		p.Act("key", "create", "scep-ra", "--purpose", "envelope", "--algorithm", "RSA-OAEP-2048")
 		act(p, apply(p, "enrolments/routers", `{"protocols": ["scep"], "names": ["*"]}`)...)
 		_, err := device.RA(await.Client, "http://"+p.HTTP+"/scep/routers")
 		expect.Outcome(t, "GetCACert", err, "")
 
-		p.Act("key", "generate", "scep-soft", "--purpose", "secret")
+		p.Act("key", "create", "scep-soft", "--purpose", "secret")
 		act(p, apply(p, "enrolments/soft", `{"protocols": ["scep"], "names": ["*"], "scep": {"key": "scep-soft"}}`)...)
 		_, err = device.RA(await.Client, "http://"+p.HTTP+"/scep/soft")
 		expect.Outcome(t, "GetCACert for a key in software", err, "")
@@ -499,7 +499,7 @@ func TestEveryNodeFollowsTheSigningLimits(t *testing.T) {
 	second.Start()
 
 	first.Decided("hsm", "ceilings", "propose")
-	second.Decided("key", "generate", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
+	second.Decided("key", "create", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
 	expect.Outcome(t, "timestamps", errors.Join(stampAtOnce(second.HTTP, 20)...), "")
 
 	shown := first.RunCeremony(first.TempFile("ceremony.yaml", `ceremony: A second CA

@@ -73,8 +73,8 @@ func TestKeySignsOnlyWhatWitnessesHaveSeen(whole *testing.T) {
 
 	p.Found()
 	addWitnesses(p, one, two)
-	p.Act("key", "generate", "release", "--purpose", "code", "--algorithm", "P-256")
-	p.Act("key", "generate", "images", "--purpose", "digest", "--algorithm", "P-256")
+	p.Act("key", "create", "release", "--purpose", "code", "--algorithm", "P-256")
+	p.Act("key", "create", "images", "--purpose", "digest", "--algorithm", "P-256")
 
 	files := 0
 	sign := func() (out string, code int) {
@@ -115,7 +115,7 @@ func TestKeySignsOnlyWhatWitnessesHaveSeen(whole *testing.T) {
 		expectSigns()
 		expect.ErrorIs(t, "a batch of digests", signDigests(), nil)
 		p.Run(0, "ca", "csr", "root", "--out", filepath.Join(p.Dir, "root.csr"))
-		decide(p, "ca", "sign", "mesh", "--csr", newCSR(p, "Mesh"), "--issuer", "root", "--permit", "dns:mesh.example", "--validity", "1y")
+		decide(p, "ca", "sign", "mesh", "--csr", newCSR(p, "Mesh"), "--issuer", "root", "--permit", "dns:mesh.example", "--valid-for", "1y")
 	})
 
 	t.Step("a new version of a key and a new root have the witnesses too", func() {
@@ -130,7 +130,7 @@ func TestKeySignsOnlyWhatWitnessesHaveSeen(whole *testing.T) {
 	var waiting string
 	t.Step("without a witness they sign nothing, and the other keys go on", func() {
 		waiting = ask(p, "ca", "sign", "lab", "--csr", newCSR(p, "Lab"), "--issuer", "root-2", "--permit", "dns:lab.example",
-			"--validity", "1y")
+			"--valid-for", "1y")
 		two.Fail(http.StatusBadGateway)
 		out, _ := sign()
 		expect.Contains(t, "sign", out, "signs only what its witnesses have seen")
@@ -184,7 +184,7 @@ func TestRecoveryNeedsNoWitnessAndKeepsTheRule(whole *testing.T) {
 	var last *x509.RevocationList
 	t.Step("the root's CRLs are witnessed", func() {
 		decide(b.WithSigner, "ca", "sign", "mesh", "--csr", newCSR(b.WithSigner, "Mesh"), "--issuer", "root",
-			"--permit", "dns:mesh.example", "--validity", "1y")
+			"--permit", "dns:mesh.example", "--valid-for", "1y")
 		b.Run(0, "backup")
 		program.Must(t, nil, "cp", "-a", backups, backups+".old")
 
@@ -253,8 +253,8 @@ func TestIntruderGetsNothingThatWitnessesHaveNotSeen(whole *testing.T) {
 
 	in := takeOver(whole, func(p *site.WithSigner) {
 		addWitnesses(p, one, two)
-		p.Act("key", "generate", "release", "--purpose", "code", "--algorithm", "P-256")
-		p.Act("key", "generate", "nightly", "--purpose", "code", "--algorithm", "P-256")
+		p.Act("key", "create", "release", "--purpose", "code", "--algorithm", "P-256")
+		p.Act("key", "create", "nightly", "--purpose", "code", "--algorithm", "P-256")
 		act(p, demand(p, []string{"release"}, one, two)...)
 	})
 	t := story.Of(whole)

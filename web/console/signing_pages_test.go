@@ -24,7 +24,7 @@ func TestSigningPages(t *testing.T) {
 		`href="/console/approvals/`+a.ID, `href="/console/ledger/11"`)
 	Has(t, v.Get("/console/keys/release-signing/access"), 200, "machine:ci", "1,200", "08:00–18:00 UTC mon",
 		"Claim ref", `href="/console/policies/signing/release-signing"`)
-	Has(t, v.Get("/console/keys/release-signing"), 200, "--wait-approval")
+	Has(t, v.Get("/console/keys/release-signing"), 200, "--wait")
 	Has(t, v.Get("/console/approvals/"+a.ID), 200, "File SHA-256, as stated by the requester", strings.Repeat("00", 32),
 		"Size, as stated by the requester", "123,456 bytes", "description, as stated by the requester", "setup",
 		"Digest that is signed", "The server has not seen the file")

@@ -50,7 +50,6 @@ var Groups = []cmdline.Group{
 func AddCommands(root *cobra.Command) {
 	addPortableCommands(root)
 	addLinuxCommands(root)
-	hideSuperseded(root)
 	addJSONFlags(root)
 	completeCommonFlags(root)
 }
@@ -64,7 +63,7 @@ func addPortableCommands(root *cobra.Command) {
 	root.AddCommand(officer.LoginCommands()...)
 
 	root.AddCommand(
-		officer.Command(), officer.AuthCommand(), workloads.Command(), serviceaccounts.Command(), approve.Command(), trace.Command(),
+		officer.Command(), workloads.Command(), serviceaccounts.Command(), approve.Command(), trace.Command(),
 		hsms.Command(), key.Command(), cert.Command(), connect.Command(), acme.Command(), devices.Command(), ssh.Command(),
 		policies.Command(), policies.ApplyCommand(), ceremony.Command(), ca.Command(), bootstrap.Command(),
 		status.Command(), status.AlgorithmsCommand(), status.NotificationsCommand(), audit.Command(auditDatabase), backup.Command(),

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -51,7 +50,7 @@ func TestListsNameExistingCommands(t *testing.T) {
 	AddCommands(root)
 	all := paths(root)
 
-	for _, path := range slices.Concat(oneResponse, alwaysJSON, withoutResult, slices.Collect(maps.Keys(superseded))) {
+	for _, path := range slices.Concat(oneResponse, alwaysJSON, withoutResult) {
 		if !slices.Contains(all, path) {
 			t.Errorf("there is no command %q", path)
 		}

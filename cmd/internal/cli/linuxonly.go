@@ -21,10 +21,10 @@ var linuxOnly = map[string]string{
 	"init": onServer, "serve": onServer, "config": onServer, "doctor": onServer, "recover": onServer, "export": onServer,
 	"backup settings": onServer, "backup verify": onServer,
 
-	"audit open": onServer, "audit keys": onServer, "audit surplus": onServer, "audit recover": onServer, "audit repair": onServer,
+	"audit open": onServer, "audit keys": onServer, "audit surplus": onServer, "audit repair": onServer,
 	"audit revoke-missing": onServer, "audit adopt": onServer,
 
-	"hsm qualify": onServer, "hsm rehearse": onServer, "hsm replace": onServer, "hsm restore": onServer, "hsm retry-pin": onServer,
+	"hsm qualify": onServer, "hsm retry-pin": onServer,
 	"hsm trust": onServer, "hsm supply-so-pins": onServer, "hsm prepare": onServer, "hsm iam-policy": onServer,
 	"hsm init-softhsm": onServer,
 }

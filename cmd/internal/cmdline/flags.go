@@ -28,35 +28,6 @@ func MarkConnection(flags *pflag.FlagSet, names ...string) {
 	}
 }
 
-// Alias keeps the released name of a flag working. The help does not show it.
-func Alias(flags *pflag.FlagSet, released, name string) {
-	f := flags.Lookup(name)
-	flags.AddFlag(&pflag.Flag{
-		Name: released, Usage: "the same as --" + name, Value: alias{f.Value, f},
-		DefValue: f.DefValue, NoOptDefVal: f.NoOptDefVal, Hidden: true,
-	})
-}
-
-// AliasesOf returns the released names of a flag.
-func AliasesOf(flags *pflag.FlagSet, name string) (released []string) {
-	flags.VisitAll(func(f *pflag.Flag) {
-		if a, ok := f.Value.(alias); ok && a.of.Name == name {
-			released = append(released, f.Name)
-		}
-	})
-	return released
-}
-
-type alias struct {
-	pflag.Value
-	of *pflag.Flag
-}
-
-func (a alias) Set(text string) error {
-	a.of.Changed = true
-	return a.Value.Set(text)
-}
-
 // Duration adds a flag for a span of time, which may be written in days too, as in policies.
 func Duration(flags *pflag.FlagSet, into *time.Duration, name string, usual time.Duration, usage string) {
 	*into = usual
@@ -66,13 +37,11 @@ func Duration(flags *pflag.FlagSet, into *time.Duration, name string, usual time
 // ValidFor adds the flag that says how long a certificate, credential or invitation lasts.
 func ValidFor(flags *pflag.FlagSet, into *time.Duration, usual time.Duration, usage string) {
 	Duration(flags, into, "valid-for", usual, usage)
-	Alias(flags, "lifetime", "valid-for")
 }
 
 // RequestExpires adds the flag that says how long a request waits for the officers.
 func RequestExpires(flags *pflag.FlagSet, into *time.Duration, usual time.Duration, usage string) {
 	Duration(flags, into, "request-expires", usual, usage)
-	Alias(flags, "lifetime", "request-expires")
 }
 
 type duration time.Duration

@@ -20,19 +20,15 @@ var habits = map[string]string{
 	"ls": "list", "get": "show", "info": "show", "view": "show", "inspect": "show",
 	"rm": "remove", "delete": "remove", "auth": "login", "signin": "login",
 	"certificate": "cert", "certificates": "cert", "request": "approve", "requests": "approve", "approvals": "approve", "user": "people",
-	"new": "create", "add": "create", "make": "create", "restore": "recover", "revoke": "withdraw",
+	"new": "create", "add": "create", "make": "create", "generate": "create", "restore": "recover", "revoke": "withdraw",
 }
 
 // suggestCommand returns the hint for a word that is not a command of a group, or "".
 func suggestCommand(group *cobra.Command, word string) string {
 	names := map[string]string{}
 	for _, c := range group.Commands() {
-		if c.Hidden {
-			continue
-		}
-		names[c.Name()] = c.Name()
-		for _, alias := range c.Aliases {
-			names[alias] = c.Name()
+		if !c.Hidden {
+			names[c.Name()] = c.Name()
 		}
 	}
 

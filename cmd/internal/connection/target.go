@@ -91,8 +91,8 @@ func (t *Target) Named() bool {
 	return t.Server != "" || t.Context != "" || os.Getenv(ContextVariable) != ""
 }
 
-// Habits are where the programs differ, as their released versions did.
-type Habits struct {
+// Options says where [Target.Resolve] looks for a credential.
+type Options struct {
 	// Vouched says that the command can authenticate without a [Credential], so that no context is asked for one.
 	Vouched bool
 	// MixVariables says that each variable stands in for its flag. Otherwise any credential in the flags hides all variables.
@@ -104,7 +104,7 @@ var ErrNoServer = errors.New("you are not logged in")
 
 // Resolve fills in what the flags left open. A context that is asked for by name is not mixed with variables, which may be
 // meant for another server. The credential of a context is used only together with its server and its roots.
-func (t *Target) Resolve(h Habits) error {
+func (t *Target) Resolve(o Options) error {
 	if t.Source != "" {
 		return nil
 	}
@@ -113,7 +113,7 @@ func (t *Target) Resolve(h Habits) error {
 	}
 
 	found := *t
-	if err := found.find(h); err != nil {
+	if err := found.find(o); err != nil {
 		return err
 	}
 	if err := found.Check(); err != nil {
@@ -124,7 +124,7 @@ func (t *Target) Resolve(h Habits) error {
 	return nil
 }
 
-func (t *Target) find(h Habits) error {
+func (t *Target) find(o Options) error {
 	if name := cmp.Or(t.Context, os.Getenv(ContextVariable)); t.Server == "" && name != "" {
 		stored, err := Load(name)
 		if err != nil {
@@ -135,17 +135,17 @@ func (t *Target) find(h Habits) error {
 	}
 
 	flagRoots := t.Roots
-	t.readVariables(h)
-	stored, err := t.findContext(t.Credential == Credential{} && !h.Vouched)
+	t.readVariables(o)
+	stored, err := t.findContext(t.Credential == Credential{} && !o.Vouched)
 	if err != nil || stored == nil {
 		return err
 	}
 
-	if t.Credential == (Credential{}) && !h.Vouched {
+	if t.Credential == (Credential{}) && !o.Vouched {
 		t.Roots = flagRoots
 	}
 
-	t.use(stored, h.Vouched)
+	t.use(stored, o.Vouched)
 	return nil
 }
 
@@ -170,7 +170,7 @@ func (t *Target) findContext(needsCredential bool) (*Context, error) {
 	return found, nil
 }
 
-func (t *Target) readVariables(h Habits) {
+func (t *Target) readVariables(o Options) {
 	switch {
 	case t.Server != "":
 		t.Source = "--server"
@@ -180,7 +180,7 @@ func (t *Target) readVariables(h Habits) {
 	}
 
 	t.Roots = cmp.Or(t.Roots, os.Getenv(rootsVariable))
-	if !h.MixVariables && (h.Vouched || t.Credential != Credential{}) {
+	if !o.MixVariables && (o.Vouched || t.Credential != Credential{}) {
 		return
 	}
 
@@ -208,7 +208,7 @@ func (t *Target) TrustedRoots() (string, error) {
 		return t.Roots, nil
 	}
 	found := Target{Context: t.Context, Server: t.Server}
-	err := found.find(Habits{Vouched: true})
+	err := found.find(Options{Vouched: true})
 	if errors.Is(err, ErrNoServer) {
 		err = nil
 	}

@@ -37,7 +37,7 @@ func TestPrecedence(t *testing.T) {
 	for name, c := range map[string]struct {
 		flags     target
 		variables string
-		habits    connection.Habits
+		options   connection.Options
 		want      string // server, token and roots
 	}{
 		"current context":         {want: "https://prod.example prod-token prod.pem"},
@@ -52,9 +52,9 @@ func TestPrecedence(t *testing.T) {
 		"token in a variable":     {variables: "TOKEN=variable", want: "https://prod.example variable prod.pem"},
 		"roots of another server": {variables: "ROOT=variable.pem", want: "https://prod.example prod-token prod.pem"},
 		"flag before variable":    {flags: target{Token: "flag"}, variables: "CLIENT_CERT=c", want: "https://prod.example flag prod.pem"},
-		"CI system":               {habits: connection.Habits{Vouched: true}, want: "https://prod.example  prod.pem"},
+		"CI system":               {options: connection.Options{Vouched: true}, want: "https://prod.example  prod.pem"},
 		"released chancery-sign": {
-			flags: target{TokenFile: "file"}, variables: elsewhere, habits: connection.Habits{MixVariables: true},
+			flags: target{TokenFile: "file"}, variables: elsewhere, options: connection.Options{MixVariables: true},
 			want: "https://other.example variable variable.pem",
 		},
 	} {
@@ -65,7 +65,7 @@ func TestPrecedence(t *testing.T) {
 				t.Setenv("CHANCERY_"+name, value)
 			}
 
-			if err := c.flags.Resolve(c.habits); err != nil {
+			if err := c.flags.Resolve(c.options); err != nil {
 				t.Fatal(err)
 			}
 
@@ -80,7 +80,7 @@ func TestPrecedence(t *testing.T) {
 func TestRunningProgramFollowsItsContext(t *testing.T) {
 	store(t)
 	var running connection.Target
-	if err := running.Resolve(connection.Habits{}); err != nil {
+	if err := running.Resolve(connection.Options{}); err != nil {
 		t.Fatal(err)
 	}
 

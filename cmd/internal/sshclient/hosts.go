@@ -40,7 +40,7 @@ func EnrolCommand(connect Connect) *cobra.Command {
 	var o output
 	var passwordFile string
 	c := &cobra.Command{
-		Use: "enrol [KEY]", Aliases: []string{"enroll"}, Short: "Get this host's first certificate, with the password of an invitation",
+		Use: "enrol [KEY]", Short: "Get this host's first certificate, with the password of an invitation",
 		Long:    "It needs no login, and writes KEY-cert.pub. KEY is " + usualHostKey + " unless you name another.",
 		Example: example("enrol --password-file password.txt --server https://ca.example --roots root.pem"),
 	}

@@ -37,7 +37,6 @@ func (o *order) flags(c *cobra.Command, connect Connect) {
 	f.StringVar(&o.request.Role, "role", "", "`NAME` of the CA's role; default: the one named default, or the only one that fits")
 	f.StringArrayVar(&o.extensions, "extension", nil, "`NAME` of one of the role's extensions; repeat it, or use commas; default: all")
 	cmdline.ValidFor(f, &o.lifetime, 0, "how long the certificate is valid; default: the role's ttl")
-	cmdline.Alias(f, "ttl", "valid-for")
 	CAFlag(c, &o.request.CA)
 }
 

@@ -93,7 +93,7 @@ has late.example.org
 
 echo "The drafts apply, and Vault's own command works with them"
 decided apply -f moved/policies
-for role in web mesh lab; do c service-account new-token $role --role enroller --out $role.token; done
+for role in web mesh lab; do c service-account create $role --role enroller --out $role.token; done
 ours() { role=$1; shift; VAULT_ADDR=$SERVER VAULT_CACERT=$SITE/root.pem VAULT_TOKEN=$(cat $role.token) vault write -field=certificate pki/issue/$role "$@"; }
 ours web common_name=a.b.example.org ip_sans=10.0.0.1 >web.pem
 openssl verify -CAfile moved/issuers/corp/ca.pem web.pem

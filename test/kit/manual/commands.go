@@ -19,9 +19,12 @@ func CheckCommands(t *testing.T, root *cobra.Command) {
 	root.InitDefaultHelpCmd()
 	call := regexp.MustCompile(`(?:^|bin/|sudo |run: |- |[(|] ?)` + root.Name() + ` ([^|#;&)]*)`)
 	for page, text := range Pages(t) {
-		current := page != "CHANGELOG.md" && page != "docs/operating/upgrade.md"
+		if page == "CHANGELOG.md" { // it names the commands of earlier releases
+			continue
+		}
+
 		for _, line := range Code(text) {
-			// Pages may omit the program's name before a group of commands, as in "hsm verify".
+			// Pages may omit the program's name before a group of commands, as in "hsm check".
 			first, _, hasMore := strings.Cut(line, " ")
 			isOpenSSH := first == "ssh" && strings.Contains(line, "@")
 			isMessage := strings.HasPrefix(line, "audit log ")
@@ -29,7 +32,7 @@ func CheckCommands(t *testing.T, root *cobra.Command) {
 				line = root.Name() + " " + line
 			}
 			for _, m := range call.FindAllStringSubmatch(line, -1) {
-				checkCall(t, page, root, m[1], current)
+				checkCall(t, page, root, m[1])
 			}
 		}
 	}
@@ -38,8 +41,8 @@ func CheckCommands(t *testing.T, root *cobra.Command) {
 // Flags returns the names of the long flags in text.
 func Flags(text string) []string { return Find(flagPattern, text) }
 
-// checkCall checks the names in a command line. With current, released names that the help no longer shows are errors too.
-func checkCall(t *testing.T, page string, c *cobra.Command, args string, current bool) {
+// checkCall checks the names in a command line.
+func checkCall(t *testing.T, page string, c *cobra.Command, args string) {
 	t.Helper()
 
 	for word := range strings.FieldsSeq(args) {
@@ -50,7 +53,7 @@ func checkCall(t *testing.T, page string, c *cobra.Command, args string, current
 		if sub == nil && runsAlone(c) {
 			break
 		}
-		if sub == nil || current && (sub.Name() != word || sub.Hidden) {
+		if sub == nil || sub.Hidden {
 			t.Errorf("%s: %s has no command %q", page, c.CommandPath(), word)
 			return
 		}
@@ -58,7 +61,7 @@ func checkCall(t *testing.T, page string, c *cobra.Command, args string, current
 	}
 
 	for _, name := range Flags(args) {
-		if name != "help" && (c.Flag(name) == nil || current && c.Flag(name).Hidden) {
+		if name != "help" && (c.Flag(name) == nil || c.Flag(name).Hidden) {
 			t.Errorf("%s: %s has no flag --%s", page, c.CommandPath(), name)
 		}
 	}
@@ -66,7 +69,7 @@ func checkCall(t *testing.T, page string, c *cobra.Command, args string, current
 
 func subcommand(c *cobra.Command, name string) *cobra.Command {
 	for _, sub := range c.Commands() {
-		if sub.Name() == name || sub.HasAlias(name) {
+		if sub.Name() == name {
 			return sub
 		}
 	}

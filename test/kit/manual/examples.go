@@ -63,7 +63,7 @@ func CheckExamples(t *testing.T, newRoot func() *cobra.Command) {
 				t.Errorf("%s: the example %q: %v", c.CommandPath(), args, err)
 				continue
 			}
-			checkCall(t, "an example of "+c.CommandPath(), c.Root(), strings.Join(args, " "), true)
+			checkCall(t, "an example of "+c.CommandPath(), c.Root(), strings.Join(args, " "))
 			shown = shown || called.CommandPath() == c.CommandPath()
 		}
 

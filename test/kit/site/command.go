@@ -43,7 +43,7 @@ func (s *Site) Try(args ...string) (out string, code int) {
 
 // Officer returns the flags of an officer.
 func (c CommandLine) Officer(name string) []string {
-	return []string{"--officer", name, "--key", filepath.Join(c.S.Dir, "officers", name+".pem")}
+	return []string{"--officer", name, "--officer-key", filepath.Join(c.S.Dir, "officers", name+".pem")}
 }
 
 // Approve has both officers sign the proposal that a command makes, does meanwhile, and expects it carried out.

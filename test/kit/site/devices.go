@@ -225,8 +225,8 @@ func (p *OnDevices) Act(args ...string) string {
 // VerifyAll checks the tokens, the tables, and the ledger with both verifiers.
 func (p *OnDevices) VerifyAll() {
 	p.T.Helper()
-	if out := p.Run(0, "hsm", "verify"); strings.Contains(out, "not up") {
-		p.T.Errorf("hsm verify:\n%s", out)
+	if out := p.Run(0, "hsm", "check"); strings.Contains(out, "not up") {
+		p.T.Errorf("hsm check:\n%s", out)
 	}
 	expectProtected(p.T, p.Bin, "--config", p.Config)
 	export := filepath.Join(p.Dir, "export")

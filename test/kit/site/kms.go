@@ -44,7 +44,7 @@ func (s *KMS) Check(err error) {
 
 func (s *KMS) Generate(name, purpose, algorithm string) {
 	s.T.Helper()
-	s.Decided("key", "generate", name, "--purpose", purpose, "--algorithm", algorithm)
+	s.Decided("key", "create", name, "--purpose", purpose, "--algorithm", algorithm)
 }
 
 // KMSClient speaks the APIs of AWS KMS, signed by AWS's own library, and of Vault.

@@ -76,7 +76,7 @@ func (p *Production) InitArguments() []string {
 	for _, o := range []string{"alice", "bob"} {
 		key := filepath.Join(p.Dir, o+".pem")
 		if _, err := os.Stat(key); err != nil {
-			program.Must(p.T, nil, p.Bin, "officer", "new", o, "--out", key)
+			program.Must(p.T, nil, p.Bin, "people", "new-key", o, "--out", key)
 		}
 		args = append(args, "--officer", o+"="+key+".pub")
 	}

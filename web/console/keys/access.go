@@ -85,7 +85,7 @@ func (h *Handlers) signLines(ctx context.Context, v *kit.View, k keys.Key) ([]ki
 		line += " --format openpgp"
 	}
 	if r.signing.Approval {
-		line += " --wait-approval"
+		line += " --wait"
 	}
 
 	return []kit.Snippet{v.Site.Shell.SignClient(line)}, nil

@@ -83,7 +83,6 @@ func orderList() *cobra.Command {
 
 	v.Flags(c)
 	c.Flags().StringVar(ask["status"], "state", "", "pending, ready, processing, valid, or failed, which includes expired orders")
-	cmdline.Alias(c.Flags(), "status", "state")
 	command.CompleteFlag(c, "state", command.FixedWords("pending", "ready", "processing", "valid", "failed"))
 	c.Flags().StringVar(ask["account"], "account", "", "only orders of the account with this `ID`")
 	c.Flags().StringVar(ask["name"], "name", "", "only orders for exactly this `NAME`")

@@ -9,13 +9,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/acme"
-	"chancery/acme/validation"
 	"chancery/admin/adminapi"
 	"chancery/api/rbac"
-	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cli/policies"
+	"chancery/cmd/internal/cmdline"
 )
 
 var provisioners = policies.Kind{Name: acme.PolicyKind, Noun: "provisioner"}
@@ -31,67 +30,9 @@ func provisionerCommand() *cobra.Command {
 		Example: "  chancery acme provisioner retire lab --reason \"closed\"",
 	})
 
-	c.AddCommand(provisionerCreate(), provisionerList(), show, retire)
+	cmdline.Lacks(c, "create", "chancery connect NAME --for acme creates one, and so does chancery policy edit provisioner NAME")
+	c.AddCommand(provisionerList(), show, retire)
 	return c
-}
-
-// provisionerCreation is a request for a provisioner, from flags or from a file.
-type provisionerCreation struct {
-	approve.Request
-	settings   acme.Provisioner
-	challenges []string
-	file       string
-}
-
-func provisionerCreate() *cobra.Command {
-	var o provisionerCreation
-	c := &cobra.Command{
-		Use: "create NAME", Short: "Ask the officers for a new provisioner",
-		Long: "Its clients use the directory /acme/NAME/directory. For groups, limits and the other settings, define the provisioner\n" +
-			"in a file (docs/certificates/acme.md).",
-		RunE: o.run,
-	}
-
-	o.Flags(c)
-	f := c.Flags()
-	f.StringSliceVar(&o.settings.Names.Permit, "permit", nil, "the only domains and networks that clients may order; default: any")
-	f.StringSliceVar(&o.settings.Names.Deny, "deny", nil, "domains and networks that clients may not order")
-	f.StringVar(&o.settings.Profile, "profile", "", "the certificate profile; default tls-server")
-	f.StringVar(&o.settings.Issuer, "issuer", "", "the CA that signs; default: the profile's issuer")
-	f.StringSliceVar(&o.challenges, "challenges", nil, "the accepted challenges; default: http-01, dns-01 and tls-alpn-01")
-	f.BoolVar(&o.settings.ExternalAccount, "external-account", false, "admit only clients with a key from chancery acme eab create")
-	f.StringVarP(&o.file, "file", "f", "", "`FILE` with the whole provisioner, in JSON or YAML")
-
-	command.CompleteArg(c, command.NoWords)
-	command.CompleteFlag(c, "profile", client.ProfileNames)
-	return command.Needs(c, rbac.ReadPolicies, rbac.ReadApprovals, rbac.Propose)
-}
-
-func (o *provisionerCreation) run(c *cobra.Command, args []string) error {
-	name, err := command.OneName(c, args)
-	if err != nil {
-		return err
-	}
-
-	document, err := o.document(c)
-	if err != nil {
-		return err
-	}
-	return provisioners.Create(c, &o.Request, name, document)
-}
-
-func (o *provisionerCreation) document(c *cobra.Command) ([]byte, error) {
-	if o.file != "" {
-		return policies.ReadWhole(c, o.file, "permit", "deny", "profile", "issuer", "challenges", "external-account")
-	}
-	if err := policies.RefuseEmptyLists(c, "permit", "deny", "challenges"); err != nil {
-		return nil, err
-	}
-
-	for _, name := range o.challenges {
-		o.settings.Challenges = append(o.settings.Challenges, validation.Method(name))
-	}
-	return json.Marshal(o.settings)
 }
 
 func provisionerList() *cobra.Command {

@@ -336,13 +336,12 @@ func approveCancel() *cobra.Command {
 }
 
 // OfficerFlags has --officer and --officer-key, which [client.Remote.Flags] added, name who signs. They then authenticate only
-// where there is no token. The key's flag was released as --key.
+// where there is no token.
 func OfficerFlags(c *cobra.Command, officer, key *string) {
 	own := pflag.NewFlagSet("", pflag.ContinueOnError)
 	own.StringVar(officer, "officer", "", "`NAME` of the officer who signs; default: that of the context")
 	own.StringVar(key, "officer-key", "", "`FILE` with that officer's CLI key (0600); a development folder has its own")
 	own.VisitAll(func(f *pflag.Flag) { *c.Flags().Lookup(f.Name) = *f })
-	cmdline.Alias(c.Flags(), "key", "officer-key")
 	command.CompleteFlag(c, "officer", officerNames)
 }
 

@@ -80,7 +80,7 @@ func TestFlagsChooseTheSource(t *testing.T) {
 
 func TestFlagsOfBothSourcesAreRefused(t *testing.T) {
 	onEmptyMachine(t)
-	for _, line := range []string{"--dir d --server https://ca.example", "--config c --context prod", "--dir d --as alice"} {
+	for _, line := range []string{"--dir d --server https://ca.example", "--config c --context prod", "--dir d --officer alice"} {
 		_, err := chosenSource(t, onLinux, line)
 		expect.Error(t, line, err, "give one of them")
 		expect.Equal(t, "the exit code of "+line, exit.Code(err), exit.Usage)

@@ -22,22 +22,23 @@ import (
 
 // Command returns chancery backup.
 func Command() *cobra.Command {
-	c := writeCommand("backup")
+	c := writeCommand()
 	c.Example = "  chancery backup"
-	c.AddCommand(writeCommand("create"), newKeyCommand())
+	c.AddCommand(newKeyCommand())
 
 	const kept = "backups are files in the folders and buckets of backup.to; chancery status says whether they are recent"
+	cmdline.Lacks(c, "create", "chancery backup writes one")
 	cmdline.Lacks(c, "list", kept)
 	cmdline.Lacks(c, "show", kept)
 	return c
 }
 
-func writeCommand(use string) *cobra.Command {
+func writeCommand() *cobra.Command {
 	var r client.Remote
 	var asked hsmapi.WriteBackup
 	var asJSON bool
 	c := &cobra.Command{
-		Use: use, Short: "Back up the database, the journals and the wrapped keys now",
+		Use: "backup", Short: "Back up the database, the journals and the wrapped keys now",
 		Long: "Makes the server write a backup to each folder or bucket of backup.to, as it does every day. A backup is encrypted to\n" +
 			"the recovery keys of backup.encrypt_to, and is read back to verify it. Exit code 1 if a destination did not get it. To\n" +
 			"set up backups, run chancery backup new-key and add to the configuration file:\n\n" +

@@ -14,7 +14,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/cmd/internal/cli/command"
-	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/connection"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
@@ -39,7 +38,6 @@ func Command() *cobra.Command {
 
 	f := c.Flags()
 	f.StringVar(&b.url, "server", "", "`URL` of the server, http or https")
-	cmdline.Alias(f, "url", "server")
 	f.StringSliceVar(&b.fingerprints, "fingerprint", nil, "SHA-256 of the root certificate, hex, with or without colons")
 	command.OutOrStdoutFlag(c, &b.out, "file for the root, PEM; default standard output, unless it is installed")
 	f.BoolVar(&b.install, "install", false, "add it to the system trust store")

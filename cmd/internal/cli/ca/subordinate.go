@@ -18,7 +18,6 @@ import (
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/ceremony"
 	"chancery/cmd/internal/cli/command"
-	"chancery/cmd/internal/cmdline"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
@@ -123,7 +122,6 @@ func caSignCommand() *cobra.Command {
 	f.StringVar(&s.p.Profile, "profile", ca.SubordinateProfile, "certificate profile")
 	f.IntVar(&s.p.PathLen, "path-len", 0, "levels of CAs allowed below it")
 	f.StringVar(&s.p.Validity, "valid-for", "", "how long it is valid, e.g. 1y or 90d; default: as long as the profile allows")
-	cmdline.Alias(f, "validity", "valid-for")
 	f.StringArrayVar(&s.permit, "permit", nil, "the only names that it may certify: dns:DOMAIN, ip:NETWORK, email:HOST, uri:HOST")
 	f.StringArrayVar(&s.deny, "deny", nil, "names that it may not certify, written as for --permit")
 	return command.Needs(c, rbac.ReadCertificates, rbac.ReadApprovals, rbac.Propose)

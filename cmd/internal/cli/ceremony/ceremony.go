@@ -50,7 +50,7 @@ func Command() *cobra.Command {
 		Example: "  chancery ceremony plan lab.yaml\n  chancery ceremony rehearse lab.yaml\n" +
 			"  chancery ceremony run lab.yaml --transcript lab.json\n  chancery audit verify --transcript lab.json --ledger ID",
 	}
-	c.AddCommand(ceremonyPlanCommand(), ceremonyRunCommand(), ceremonyVerifyCommand())
+	c.AddCommand(ceremonyPlanCommand(), ceremonyRunCommand())
 	return c
 }
 

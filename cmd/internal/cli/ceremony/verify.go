@@ -11,25 +11,6 @@ import (
 	"chancery/ops/cas"
 )
 
-func ceremonyVerifyCommand() *cobra.Command {
-	var check TranscriptCheck
-	c := &cobra.Command{
-		Use: "verify TRANSCRIPT", Short: "Check a ceremony's transcript without the server, and print it",
-		Long: "Checks the officers' signatures, that each step is in the audit log, and that its certificate is the one recorded\n" +
-			"there. Specify the audit log ID with --ledger, from an independent source.",
-		RunE: func(c *cobra.Command, args []string) error {
-			file, err := command.OneFile(c, args)
-			if err != nil {
-				return err
-			}
-			return check.Verify(c, file)
-		},
-	}
-
-	check.Flags(c)
-	return command.NeedsNone(c, "verifies a file")
-}
-
 // TranscriptCheck has what the reader of a transcript knows from other sources.
 type TranscriptCheck struct {
 	ledger       string

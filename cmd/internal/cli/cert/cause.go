@@ -22,8 +22,7 @@ func spellCause(text string) (cause string, known bool) {
 	return text, false
 }
 
-// readCause decides between the two meanings of --reason. It was released as the name of --cause, and keeps that meaning if it spells a
-// cause. Otherwise it is a text for the audit log, as in every other command.
+// readCause checks --cause. It refuses a --reason that was probably meant as the cause.
 func (v *revoker) readCause(c *cobra.Command) error {
 	var known bool
 	if v.reason, known = spellCause(v.reason); !known {
@@ -35,18 +34,13 @@ func (v *revoker) readCause(c *cobra.Command) error {
 		return nil
 	}
 
-	spelled, isCause := spellCause(v.comment)
-	switch {
-	case isCause && flag.Changed && spelled != v.reason:
-		return exit.Errorf(exit.Usage, "--cause is %s, but --reason names the cause %s; specify one cause", v.reason, spelled)
-	case isCause:
-		v.reason = spelled
-		v.comment = ""
-		return nil
-	case flag.Changed:
-		return nil
+	if !flag.Changed {
+		return v.askForCause(c)
 	}
-	return v.askForCause(c)
+	if spelled, isCause := spellCause(v.comment); isCause && spelled != v.reason {
+		return exit.Errorf(exit.Usage, "--cause is %s, but --reason names the cause %s; specify one cause", v.reason, spelled)
+	}
+	return nil
 }
 
 // askForCause gets the cause for a text that may have been meant as one. Taken as a mere comment, "suspend" would revoke permanently, and

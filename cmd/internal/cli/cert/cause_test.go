@@ -15,15 +15,16 @@ import (
 	"chancery/test/kit/expect"
 )
 
-func TestReasonIsACauseOnlyIfItSpellsOne(t *testing.T) {
+func TestReasonNeedsACause(t *testing.T) {
 	for _, c := range []struct {
 		args           []string
 		cause, comment string // both empty: nothing may be sent
 	}{
-		{[]string{"--reason", "key-compromise"}, "keyCompromise", ""},
-		{[]string{"--reason", "certificateHold"}, "certificateHold", ""},
+		{[]string{"--reason", "keyCompromise"}, "", ""},
+		{[]string{"--cause", "key-compromise"}, "keyCompromise", ""},
+		{[]string{"--reason", "certificateHold"}, "", ""},
 		{[]string{"--cause", "KeyCompromise", "--reason", "compromised laptop"}, "keyCompromise", "compromised laptop"},
-		{[]string{"--cause", "superseded", "--reason", "Superseded"}, "superseded", ""},
+		{[]string{"--cause", "superseded", "--reason", "Superseded"}, "superseded", "Superseded"},
 		{[]string{"--cause", "superseded", "--reason", "keyCompromise"}, "", ""},
 		{[]string{"--cause", "key leaked"}, "", ""},
 		{[]string{"--cause", "superseded", "--reason", "new", "server"}, "", ""},
@@ -62,12 +63,12 @@ func TestReasonIsACauseOnlyIfItSpellsOne(t *testing.T) {
 	}
 }
 
-func TestReasonWithoutACauseKeepsItsReleasedExitCode(t *testing.T) {
+func TestReasonWithoutACauseFails(t *testing.T) {
 	revoke := certRevoke()
 	revoke.SetOut(io.Discard)
 	revoke.SetErr(io.Discard)
 	revoke.SetIn(strings.NewReader(""))
-	revoke.SetArgs([]string{"4f2a", "--reason", "key leaked"})
+	revoke.SetArgs([]string{"4f2a", "--reason", "keyCompromise"})
 
 	err := revoke.ExecuteContext(t.Context())
 	expect.Error(t, "cert revoke", err, "nothing was revoked")

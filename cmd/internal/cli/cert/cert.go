@@ -32,6 +32,7 @@ import (
 // Command returns chancery cert.
 func Command() *cobra.Command {
 	c := &cobra.Command{Use: "cert", Short: "Issue, renew, find and revoke certificates"}
+	cmdline.Lacks(c, "create", "chancery cert issue issues a certificate")
 	c.AddCommand(certListCommand(), certShowCommand(), certExportCommand(), certRevoke(), certHold(), certRelease(), certBlockKey(),
 		certUnblockKey(), certBlockedKeys(), certIssue(), certLook(), renew.Command())
 	return c

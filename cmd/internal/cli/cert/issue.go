@@ -62,7 +62,7 @@ type issuance struct {
 func certIssue() *cobra.Command {
 	var is issuance
 	c := &cobra.Command{
-		Use: "issue [NAME…] --out PREFIX", Aliases: []string{"create"}, RunE: is.run,
+		Use: "issue [NAME…] --out PREFIX", RunE: is.run,
 		Short: "Issue a certificate for a key that stays on this machine",
 		Long: "Writes a new key to PREFIX.key, the certificate with its chain to PREFIX.pem, and with --p12-password-file both to\n" +
 			"PREFIX.p12. Only an earlier certificate is overwritten; chancery cert renew renews it. If the profile needs\n" +

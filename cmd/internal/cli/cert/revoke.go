@@ -218,9 +218,7 @@ func (v *revoker) run(c *cobra.Command, args []string) error {
 	}
 
 	words, _ := files(args)
-	_, namesCause := spellCause(v.comment)
-	hasText := v.comment != "" && !namesCause
-	if hasText && len(args) > 1 && slices.ContainsFunc(words, IsName) {
+	if v.comment != "" && len(args) > 1 && slices.ContainsFunc(words, IsName) {
 		return exit.Errorf(exit.Usage, "not every argument is a serial or a file; if the text of --reason has spaces, put it in quotes")
 	}
 
@@ -493,7 +491,6 @@ func certRevoke() *cobra.Command {
 		"unspecified, keyCompromise, affiliationChanged, superseded, cessationOfOperation, "+
 			"certificateHold or privilegeWithdrawn (RFC 5280 §5.3.1)")
 	command.ReasonFlag(c, &v.comment)
-	c.Flag("reason").Usage += "; the name of a cause counts as --cause"
 	command.CompleteFlag(c, "cause", command.FixedWords(causes...))
 	return command.Needs(c, rbac.RevokeCertificates)
 }

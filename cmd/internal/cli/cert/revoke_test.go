@@ -29,7 +29,7 @@ func TestStoppedRevocationNamesSameKey(t *testing.T) {
 	c.SetOut(&out)
 	c.SetErr(&out)
 	c.SetIn(strings.NewReader(strings.Repeat("4f2a\n", certBatch+1)))
-	c.SetArgs(append(flags, "--reason", "keyCompromise", "--list", "-"))
+	c.SetArgs(append(flags, "--cause", "keyCompromise", "--list", "-"))
 	expect.Error(t, "cert revoke", c.ExecuteContext(t.Context()), "no ledger")
 
 	for _, want := range []string{"2 other certificates have the same key", "7a77", "8a88"} {
@@ -53,7 +53,7 @@ func TestLaterBatchRevokesSameKey(t *testing.T) {
 	c.SetOut(&out)
 	c.SetErr(&out)
 	c.SetIn(strings.NewReader(strings.Repeat("4f2a\n", certBatch) + "7A:77\n8A88\n256\n"))
-	c.SetArgs(append(flags, "--reason", "keyCompromise", "--list", "-"))
+	c.SetArgs(append(flags, "--cause", "keyCompromise", "--list", "-"))
 	expect.Error(t, "cert revoke", c.ExecuteContext(t.Context()), "certificates that were not revoked: 1")
 	for _, want := range []string{"2 other certificates have the same key", "\n  8a88 ", "\n  9a99 "} {
 		expect.Contains(t, "its output", out.String(), want)

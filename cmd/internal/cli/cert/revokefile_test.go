@@ -61,7 +61,7 @@ func TestRevokeFileOfSeveral(t *testing.T) {
 			cmd := certRevoke()
 			cmd.SetOut(io.Discard)
 			cmd.SetErr(io.Discard)
-			cmd.SetArgs(append(flags, "--reason", "superseded", file))
+			cmd.SetArgs(append(flags, "--cause", "superseded", file))
 			err := errors.Join(os.WriteFile(file, text, 0o600), cmd.ExecuteContext(t.Context()))
 			if (err != nil) != slices.Contains(c.file, foreign) || !slices.Equal(got, c.want) {
 				t.Errorf("revoked %q, want %q; %v", got, c.want, err)

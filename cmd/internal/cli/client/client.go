@@ -74,8 +74,6 @@ func (r *Remote) FlagsWithoutDir(c *cobra.Command) {
 	f.StringVar(&r.As, "officer", "", "authenticate as the officer of this `NAME`, with --officer-key")
 	f.StringVar(&r.AsKey, "officer-key", "", "`FILE` with that officer's CLI key (0600)")
 	cmdline.MarkConnection(f, "officer", "officer-key")
-	cmdline.Alias(f, "as", "officer")
-	cmdline.Alias(f, "as-key", "officer-key")
 	_ = c.RegisterFlagCompletionFunc("context", login.CompleteNames) // the flag exists
 }
 
@@ -99,7 +97,7 @@ func (r *Remote) Resolve() error {
 	r.Dir = ""
 	officer, _ := r.Signer()
 	target := r.Target
-	if err := target.Resolve(connection.Habits{Vouched: officer != "" || r.Anonymous}); err != nil {
+	if err := target.Resolve(connection.Options{Vouched: officer != "" || r.Anonymous}); err != nil {
 		return err
 	}
 	if officer == "" && !r.Anonymous && target.Credential == (connection.Credential{}) {

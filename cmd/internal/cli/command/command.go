@@ -82,7 +82,7 @@ func ReadCertificate(path string) (*x509.Certificate, error) {
 	return cert, nil
 }
 
-// ReadPublicKey reads what officer new wrote beside the private key.
+// ReadPublicKey reads what people new-key wrote beside the private key.
 func ReadPublicKey(file string) ([]byte, error) {
 	b, err := ReadFile(file)
 	if err != nil {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/cmd/internal/cmdline"
 	"chancery/internal/plaintext"
 )
 
@@ -33,10 +32,6 @@ func CompleteArg(c *cobra.Command, lists ...Words) {
 
 // CompleteFlag declares what the shell offers for a flag that c already has.
 func CompleteFlag(c *cobra.Command, flag string, list Words) {
-	for _, released := range cmdline.AliasesOf(c.Flags(), flag) {
-		CompleteFlag(c, released, list)
-	}
-
 	err := c.RegisterFlagCompletionFunc(flag, func(c *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
 		if strings.HasSuffix(c.Flags().Lookup(flag).Value.Type(), "Slice") {
 			return offerMore(c, list, typed)

@@ -28,9 +28,10 @@ import (
 // Command returns chancery enrol.
 func Command() *cobra.Command {
 	c := &cobra.Command{
-		Use: "enrol", Aliases: []string{"enroll"}, Short: "Enrol devices by EST and SCEP: invite them, and see why one failed",
+		Use: "enrol", Short: "Enrol devices by EST and SCEP: invite them, and see why one failed",
 	}
-	c.AddCommand(setupCommand(), inviteCommand(), invitationsCommand(), revokeCommand(), listCommand(), showCommand(), retireCommand(),
+	cmdline.Lacks(c, "create", "chancery connect NAME --for devices creates a provisioner")
+	c.AddCommand(inviteCommand(), invitationsCommand(), revokeCommand(), listCommand(), showCommand(), retireCommand(),
 		workloads.RefusalsCommand("enrol", adminapi.ListDeviceRefusals, "Show why devices were refused, and what to do"))
 	return c
 }
@@ -157,7 +158,7 @@ var provisioners = policies.Kind{Name: devices.PolicyKind, Noun: "provisioner"}
 
 func retireCommand() *cobra.Command {
 	return provisioners.Retire(&cobra.Command{
-		Use: "retire NAME", Aliases: []string{"remove"}, Short: "Ask the officers to deactivate a provisioner",
+		Use: "retire NAME", Short: "Ask the officers to deactivate a provisioner",
 		Long: "Its devices can then neither enrol nor renew. Their certificates stay valid, and its key stays.\n" +
 			"A later provisioner of the same name inherits neither its invitations nor its certificates.",
 		Example: "  chancery enrol retire printers --reason \"all replaced\"",

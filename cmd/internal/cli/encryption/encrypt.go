@@ -74,15 +74,12 @@ func convertFile(c *cobra.Command, file, out string, convert func(io.Writer, io.
 	})
 }
 
-// encryptionContextFlag adds --encryption-context. It was released as --context, which takes NAME=VALUE as before: the name of
-// a stored login has no equals sign.
+// encryptionContextFlag adds --encryption-context.
 func encryptionContextFlag(c *cobra.Command, into *map[string]string, usage string) {
 	c.Flags().StringToStringVar(into, "encryption-context", nil, usage)
 	pairs := c.Flags().Lookup("encryption-context")
 	pairs.DefValue = ""
 	pairs.Value = distinctPairs{Value: pairs.Value, seen: map[string]string{}}
-	f := c.Flags().Lookup("context")
-	f.Value = eitherContext{Value: f.Value, pairs: pairs.Value}
 }
 
 // distinctPairs refuses two values for one name, of which pflag would keep the last.
@@ -127,27 +124,13 @@ func isTerminal(w io.Writer) bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-type eitherContext struct {
-	pflag.Value
-	pairs pflag.Value
-}
-
-func (e eitherContext) Type() string { return e.pairs.Type() }
-
-func (e eitherContext) Set(text string) error {
-	if strings.Contains(text, "=") {
-		return e.pairs.Set(text)
-	}
-	return e.Value.Set(text)
-}
-
 // EncryptCommand returns chancery encrypt.
 func EncryptCommand() *cobra.Command {
 	var r client.Remote
 	var q kmsapi.Request
 	var out string
 	c := &cobra.Command{
-		Use: "encrypt FILE --key NAME", Aliases: []string{"seal"}, Short: "Encrypt a file",
+		Use: "encrypt FILE --key NAME", Short: "Encrypt a file",
 		Example: "  chancery encrypt report.pdf --key orders\n" +
 			"  chancery encrypt - --key orders --encryption-context app=shop < dump.sql > dump.sealed",
 		Long: "The file stays on this machine: the server provides a data key for it. FILE may be - for standard input.\n" +
@@ -190,7 +173,7 @@ func DecryptCommand() *cobra.Command {
 	var out string
 	var expected map[string]string
 	c := &cobra.Command{
-		Use: "decrypt FILE", Aliases: []string{"open"}, Short: "Decrypt a file that chancery encrypt wrote",
+		Use: "decrypt FILE", Short: "Decrypt a file that chancery encrypt wrote",
 		Example: "  chancery decrypt report.pdf.sealed\n  chancery decrypt dump.sealed --out -",
 		Long: "FILE may be - for standard input. Exit code 7 if the file was modified; " +
 			"part of the plaintext may already have been written to standard output.",

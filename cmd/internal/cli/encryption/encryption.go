@@ -27,10 +27,12 @@ import (
 
 // Command returns chancery encryption.
 func Command() *cobra.Command {
-	c := &cobra.Command{Use: "encryption", Aliases: []string{"sealing"}, Short: "Manage tenant keys, and find ciphertexts to re-encrypt",
+	c := &cobra.Command{Use: "encryption", Short: "Manage tenant keys, and find ciphertexts to re-encrypt",
 		Long: "To create, list and rotate encryption keys, use chancery key. To trace a ciphertext, use chancery audit list --ciphertext."}
-	c.AddCommand(key.CreateForEncryptionCommand(), encryptionListCommand(), encryptionShowCommand(), key.RotateCommand(),
-		encryptionTraceCommand(), encryptionPendingCommand(), tenantCommand())
+	cmdline.Lacks(c, "create", "chancery key create NAME --purpose encryption creates a key")
+	cmdline.Lacks(c, "list", "chancery key list --usable lists the keys")
+	cmdline.Lacks(c, "show", "chancery key show NAME --usage shows who uses a key")
+	c.AddCommand(encryptionPendingCommand(), tenantCommand())
 	return c
 }
 
@@ -46,25 +48,6 @@ func findEncryptionKey(ctx context.Context, r *client.Remote, name string) (kms.
 
 	unknown := cmdline.UnknownName(fmt.Errorf("there is no encryption key %s that you have a role for", plaintext.Visible(name)))
 	return kms.Description{}, cmp.Or(err, unknown)
-}
-
-func encryptionListCommand() *cobra.Command {
-	var v client.View
-	c := &cobra.Command{
-		Use: "list", Short: "List the encryption and decryption keys that you may use or read", Args: command.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			return v.Show(c, kmsapi.ListKeys, key.PrintUsable)
-		},
-	}
-
-	v.Flags(c)
-	return command.NeedsNone(c, "lists the caller's own keys; open to any authenticated caller")
-}
-
-func encryptionShowCommand() *cobra.Command {
-	c := &cobra.Command{Use: "show NAME", Short: "Show the versions of a key and who uses them"}
-
-	return client.ShowCommand(c, kmsapi.ShowKey, encryptionNames, key.PrintUsage)
 }
 
 // printEvents prints all pages of a list; path ends where a parameter can follow. It fails if the server knows the list to be incomplete:
@@ -110,22 +93,6 @@ func printEvents(c *cobra.Command, v *client.View, op api.Query[kms.Page], query
 				"and re-encrypt them", page.UnknownBefore.UTC().Format(time.RFC3339))
 		}
 	}
-}
-
-func encryptionTraceCommand() *cobra.Command {
-	var v client.View
-	c := &cobra.Command{Use: "trace FILE|CIPHERTEXT|ID", Short: "List everybody who encrypted or decrypted a ciphertext",
-		Long: "Only the IDs of the ciphertexts are sent. The console has the proof for each use."}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		file, err := command.OneFile(c, args)
-		if err != nil {
-			return err
-		}
-		return Trace(c, &v, file)
-	}
-
-	v.Flags(c)
-	return command.Needs(c, rbac.ReadAuditLog)
 }
 
 // Trace lists all uses of the ciphertexts in a file, or of one that is given as text or by its ID.

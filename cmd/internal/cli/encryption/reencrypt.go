@@ -43,7 +43,7 @@ type resealer struct {
 func ReencryptCommand() *cobra.Command {
 	var m resealer
 	c := &cobra.Command{
-		Use: "reencrypt FILE --to KEY", Aliases: []string{"reseal"},
+		Use:   "reencrypt FILE --to KEY",
 		Short: "Move ciphertexts to a new version or key, or between here, AWS KMS and Vault",
 		Example: "  chancery reencrypt report.pdf.sealed --to orders --out new.sealed\n" +
 			"  chancery reencrypt ciphertexts.txt --from vault:transit/orders --to orders",

@@ -93,7 +93,6 @@ func hsmListCommand() *cobra.Command {
 func hsmInfoCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "show NAME",
-		Aliases: []string{"info"},
 		Short:   "Show an HSM's token, worker and keys",
 		Example: "  chancery hsm show alpha",
 	}
@@ -168,7 +167,6 @@ func hsmVerifyCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
 		Use:     "check",
-		Aliases: []string{"verify"},
 		Short:   "Check every key on every HSM now; exit code 7 if one differs, 6 if an HSM is unreachable",
 		Example: "  chancery hsm check",
 		Args:    command.NoArgs,

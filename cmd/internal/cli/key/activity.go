@@ -11,38 +11,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/api/rbac"
 	"chancery/audit/activity"
 	"chancery/cmd/internal/cli/client"
-	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/ops/opsapi"
 )
-
-func keyActivityCommand() *cobra.Command {
-	var a Activity
-	c := &cobra.Command{
-		Use: "activity NAME [--period P | --from DATE --to DATE]", Short: "Show who used a key, for what and how often",
-		Long: "The report covers all versions of the key. Days are in UTC. Self-tests and failed operations are not counted.",
-	}
-
-	c.RunE = command.WithName(a.Show)
-
-	a.Flags(c)
-	f := c.Flags()
-	f.StringVar(&a.Period, "period", "",
-		"the days to cover: today, 90d, 1y, last-week, last-month, this-year, 2026-12, 2026-Q4 or all; default 30d")
-	f.StringVar(&a.From, "from", "", "first day, such as 2026-01-01")
-	f.StringVar(&a.To, "to", "", "last day; default today")
-	f.BoolVar(&a.CSV, "csv", false, "print CSV")
-	command.CompleteArg(c, client.KeyNames(nil))
-	command.CompleteFlag(c, "period", command.FixedWords(activity.Presets...))
-	command.CompleteFlag(c, "from", command.NoWords)
-	command.CompleteFlag(c, "to", command.NoWords)
-	return command.Needs(c, rbac.ReadKeys)
-}
 
 // Activity asks who has used a key, for what and how often.
 type Activity struct {

@@ -16,8 +16,8 @@ import (
 
 var usableStates = cmdline.States{"enabled": "usable"}
 
-// PrintUsable lists the encryption keys that the caller has a role for.
-func PrintUsable(w io.Writer, list kmsapi.EncryptionKeys) {
+// printUsable lists the encryption keys that the caller has a role for.
+func printUsable(w io.Writer, list kmsapi.EncryptionKeys) {
 	plaintext.Printf(w, "NAME\tALGORITHM\tSTATE\tVERSION\tID\n")
 	for _, k := range list.Keys {
 		version := strconv.Itoa(k.Current)
@@ -35,8 +35,8 @@ func PrintUsable(w io.Writer, list kmsapi.EncryptionKeys) {
 	}
 }
 
-// PrintUsage shows who uses each version of an encryption key, and the public key if it has one.
-func PrintUsage(w io.Writer, k kms.Description) {
+// printUsage shows who uses each version of an encryption key, and the public key if it has one.
+func printUsage(w io.Writer, k kms.Description) {
 	for _, one := range slices.Backward(k.Versions) {
 		plaintext.Printf(w, "version %d: key %s, %s, since %s\n",
 			one.Number, one.ClusterKey, one.State,

@@ -18,7 +18,6 @@ import (
 	"chancery/audit"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
-	"chancery/cmd/internal/cmdline"
 	"chancery/hsmstore"
 	"chancery/hsmstore/hsmapi"
 	"chancery/hsmstore/protocol/keyalg"
@@ -86,7 +85,6 @@ func keyFindCommand() *cobra.Command {
 	c.Flags().StringVar(&f.algorithm, "algorithm", "", "keys whose algorithm begins like this, such as RSA or P-256")
 	c.Flags().StringVar(&f.state, "state", "", "keys in this state")
 	c.Flags().StringVar(&f.hsm, "hsm", "", "keys that this HSM holds")
-	cmdline.Alias(c.Flags(), "member", "hsm")
 	c.Flags().StringVar(&public, "public-key", "", "the key of this public key or certificate file")
 	command.CompleteArg(c, client.KeyNames(nil))
 	command.CompleteFlag(c, "purpose", command.FixedWords(append(purposeNames(), audit.PurposeIssuer.String())...))

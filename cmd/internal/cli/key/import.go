@@ -21,7 +21,6 @@ import (
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
-	"chancery/cmd/internal/cmdline"
 	"chancery/hsmstore"
 	"chancery/hsmstore/hsmapi"
 	"chancery/hsmstore/protocol"
@@ -95,7 +94,6 @@ func keyImportSessionCommand() *cobra.Command {
 	r.Flags(c)
 	signers.Flag(c)
 	c.Flags().StringVar(&hsm, "hsm", "", "HSM whose token unwraps the key")
-	cmdline.Alias(c.Flags(), "member", "hsm")
 	command.OutFlag(c, &out, "file for the wrapping key, PEM")
 	c.Flags().BoolVar(&end, "close", false, "close the open session so that another can start")
 	command.CompleteFlag(c, "hsm", client.HSMNames())
@@ -210,9 +208,7 @@ func keyImportCommand() *cobra.Command {
 	f.StringVar(&p.Algorithm, "algorithm", "", keyalg.Choices()+"; default that of the public key, or HMAC-256")
 	f.StringSliceVar(&p.HSMs, "hsm", nil, "HSMs that should hold it; default all")
 
-	cmdline.Alias(f, "members", "hsm")
 	f.StringVar(&files.certificate, "cert", "", "PEM `FILE` of the CA's certificate, to whose subject an issuer key is bound")
-	cmdline.Alias(f, "certificate", "cert")
 	command.CompleteArg(c, command.NoWords)
 	command.CompleteFlag(c, "session", command.NoWords)
 	command.CompleteFlag(c, "mechanism", command.FixedWords(hsmstore.ImportRSAAES, hsmstore.ImportRSAOAEP))

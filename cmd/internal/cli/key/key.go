@@ -42,8 +42,8 @@ import (
 func Command() *cobra.Command {
 	c := &cobra.Command{Use: "key", Short: "Manage keys in the HSM cluster"}
 	c.AddCommand(keyListCommand(), keyShowCommand(), keyCreateCommand(), keyAdoptCommand(), keyImportSessionCommand(), keyImportCommand(),
-		keyDestroyCommand(), keyRepairCommand(), keyFindCommand(), keyAttributesCommand(), keyExportCommand(), keyVerifyCommand(),
-		RotateCommand(), keyRetireCommand(), keyVersionsCommand(), keyActivityCommand(),
+		keyDestroyCommand(), keyRepairCommand(), keyFindCommand(), keyAttributesCommand(), keyExportCommand(),
+		keyRotateCommand(), keyRetireCommand(), keyVersionsCommand(),
 		switchCommand(hsmapi.DisableKey, "Disable a key with all its versions; it can be enabled again",
 			client.KeyNames(func(k hsmapi.Key) bool { return k.State == hsmstore.KeyUsable })),
 		switchCommand(hsmapi.EnableKey, "Re-enable a disabled key",
@@ -137,7 +137,7 @@ type creation struct {
 func keyCreateCommand() *cobra.Command {
 	var o creation
 	c := &cobra.Command{
-		Use: "create NAME --purpose P [--algorithm A]", Aliases: []string{"generate"}, Short: "Ask the officers for a new key",
+		Use: "create NAME --purpose P [--algorithm A]", Short: "Ask the officers for a new key",
 		Example: "  chancery key create orders --purpose encryption --wait\n" +
 			"  chancery key create release --purpose code --algorithm RSA-3072",
 		Long: "The key is generated when enough officers have approved (chancery approve); until then the command exits with code 5.\n" +
@@ -158,35 +158,17 @@ func keyCreateCommand() *cobra.Command {
 		return err
 	}
 
-	o.flags(c)
+	o.Flags(c)
+	c.Flags().StringSliceVar(&o.key.HSMs, "hsm", nil, "HSMs that should hold it; default all")
 	addPurposeFlag(c, &o.key.Purpose, "document", "permanent purpose: "+purposeHelp()+"; issuer with --subject")
 	c.Flags().Var(dn.Flag{Name: &o.key.Subject}, "subject",
 		"subject of an issuer whose certificate another CA signs (chancery ca csr): O=Lab,CN=Lab CA")
 	c.Flags().StringVar(&o.key.Algorithm, "algorithm", "P-256", keyalg.Choices())
-	cmdline.Alias(c.Flags(), "members", "hsm")
+	command.CompleteArg(c, command.NoWords)
 	command.CompleteFlag(c, "purpose", command.FixedWords(purposeNames()...))
 	command.CompleteFlag(c, "algorithm", command.FixedWords(requests.KeyAlgorithms...))
 	command.CompleteFlag(c, "hsm", client.HSMNames())
 	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
-}
-
-// CreateForEncryptionCommand returns chancery encryption create.
-func CreateForEncryptionCommand() *cobra.Command {
-	o := creation{key: admin.KeyParameters{Purpose: audit.PurposeEncryption.String()}}
-	c := &cobra.Command{
-		Use: "create NAME", Short: "Ask the officers for a new encryption key", RunE: o.run,
-		Long: "It is the same as chancery key create --purpose encryption.",
-	}
-
-	o.flags(c)
-	command.CompleteFlag(c, "hsm", client.HSMNames())
-	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
-}
-
-func (o *creation) flags(c *cobra.Command) {
-	o.Flags(c)
-	c.Flags().StringSliceVar(&o.key.HSMs, "hsm", nil, "HSMs that should hold it; default all")
-	command.CompleteArg(c, command.NoWords)
 }
 
 func (o *creation) run(c *cobra.Command, args []string) error {
@@ -221,7 +203,7 @@ func keyListCommand() *cobra.Command {
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if usable {
-			return v.Show(c, kmsapi.ListKeys, PrintUsable)
+			return v.Show(c, kmsapi.ListKeys, printUsable)
 		}
 		return v.Show(c, hsmapi.ListKeys, printCurrentVersions)
 	}
@@ -291,13 +273,12 @@ func keyShowCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
 		Use:     "show NAME",
-		Aliases: []string{"info"},
 		Short:   "Show a key and its current attributes on each HSM",
 		Long:    "NAME shows the current version, or version 1 of an encryption key. NAME.v1, NAME.v2 and so on show that version.",
 		Example: "  chancery key show release\n  chancery key show release.v1\n  chancery key show orders --usage",
 		RunE: func(c *cobra.Command, args []string) error {
 			if usage && len(args) == 1 {
-				return v.Show(c, kmsapi.ShowKey.For(args[0]), PrintUsage)
+				return v.Show(c, kmsapi.ShowKey.For(args[0]), printUsage)
 			}
 
 			t, err := findTarget(c, &v.API, args)
@@ -441,7 +422,6 @@ func keyRepairCommand() *cobra.Command {
 
 	g.Flags(c)
 	c.Flags().StringVar(&hsm, "hsm", "", "HSM whose copy should be replaced")
-	cmdline.Alias(c.Flags(), "member", "hsm")
 	command.CompleteArg(c, client.KeyNames(func(k hsmapi.Key) bool { return k.State != hsmstore.KeyDestroyed }))
 	command.CompleteFlag(c, "hsm", client.HSMNames())
 	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
@@ -488,7 +468,6 @@ func keyAdoptCommand() *cobra.Command {
 	g.Flags(c)
 	f := c.Flags()
 	f.StringVar(&p.HSM, "hsm", "", "HSM whose token holds the key")
-	cmdline.Alias(f, "member", "hsm")
 	f.StringVar(&p.CKAID, "cka-id", "", "CKA_ID of the key, hex")
 	f.StringVar(&p.Label, "label", "", "CKA_LABEL of the key")
 	addPurposeFlag(c, &p.Purpose, "document", "permanent purpose: issuer, document, code, ocsp, timestamp, "+
@@ -497,7 +476,6 @@ func keyAdoptCommand() *cobra.Command {
 	f.StringSliceVar(&p.AcceptWeak, "accept", nil, "weak attributes that are accepted, e.g. MODIFIABLE=true")
 	f.StringVar(&subject, "cert", "", "PEM `FILE` of the CA's certificate, to whose subject an issuer key is bound")
 
-	cmdline.Alias(f, "certificate", "cert")
 	f.StringVar(&attestation, "attestation", "", "`FILE` with the vendor's evidence for the key; it is kept in the audit log")
 	f.BoolVar(&dry, "dry-run", false, "show the key and its weak attributes, without submitting a request")
 	command.CompleteArg(c, command.NoWords)
@@ -516,16 +494,16 @@ func subjectOf(path string) ([]byte, error) {
 
 	b, err := command.ReadFile(path)
 	if err != nil {
-		return nil, exit.Errorf(exit.Usage, "--certificate: %w", err)
+		return nil, exit.Errorf(exit.Usage, "--cert: %w", err)
 	}
 
 	all, err := certfile.Certificates(b)
 	if err != nil {
-		return nil, exit.Errorf(exit.Usage, "--certificate: %s: %w", path, err)
+		return nil, exit.Errorf(exit.Usage, "--cert: %s: %w", path, err)
 	}
 	cert, err := certfile.Parse(all[0])
 	if err != nil {
-		return nil, exit.Errorf(exit.Usage, "--certificate: %s: %w", path, err)
+		return nil, exit.Errorf(exit.Usage, "--cert: %s: %w", path, err)
 	}
 
 	return cert.RawSubject, nil

@@ -18,7 +18,6 @@ import (
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
-	"chancery/cmd/internal/cmdline"
 	"chancery/hsmstore"
 	"chancery/hsmstore/hsmapi"
 	"chancery/internal/exit"
@@ -60,8 +59,7 @@ func parseEvery(text string) (int, error) {
 	return int(time.Duration(d) / day), nil
 }
 
-// RotateCommand returns chancery key rotate.
-func RotateCommand() *cobra.Command {
+func keyRotateCommand() *cobra.Command {
 	var g approve.Request
 	var options keys.Options
 	var every string
@@ -119,7 +117,6 @@ func RotateCommand() *cobra.Command {
 	f.BoolVar(&options.Now, "now", false, "with --every or --ahead: also rotate at once")
 	f.StringSliceVar(&options.HSMs, "hsm", nil, "HSMs that should hold new versions; default all, or those named for the current one")
 	f.BoolVar(&options.AllHSMs, "all-hsms", false, "put new versions on all HSMs and into backups, even after a rotation with --hsm")
-	cmdline.Alias(f, "members", "hsm")
 	command.CompleteArg(c, client.KeyNames(func(k hsmapi.Key) bool { return k.State != hsmstore.KeyDestroyed }))
 	command.CompleteFlag(c, "every", command.FixedWords("30d", "90d", "1y", "never"))
 	command.CompleteFlag(c, "hsm", client.HSMNames())

@@ -14,7 +14,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/hsmstore/hsmapi"
@@ -28,30 +27,6 @@ import (
 
 // verifyHashes are the hashes that a signature may have been made with. The first two never sign here.
 var verifyHashes = []crypto.Hash{crypto.SHA1, crypto.SHA224, crypto.SHA256, crypto.SHA384, crypto.SHA512}
-
-func keyVerifyCommand() *cobra.Command {
-	var r client.Remote
-	var signature, hash string
-	c := &cobra.Command{
-		Use: "verify NAME FILE --signature FILE", Short: "Check a raw RSA or ECDSA signature with the public key of NAME",
-		Long: "FILE is hashed on this machine, and no HSM signs. --hash also takes SHA-1 and SHA-224, for signatures that an imported\n" +
-			"or adopted key made earlier. Exit code 7 if the signature is not valid, or is that of a retired version.",
-		RunE: func(c *cobra.Command, args []string) error {
-			if len(args) != 2 || signature == "" {
-				return exit.Errorf(exit.Usage, "give NAME, FILE and --signature FILE; see chancery verify --help")
-			}
-			return VerifyRaw(c, &r, args[0], args[1], signature, hash)
-		},
-	}
-
-	r.Flags(c)
-	c.Flags().StringVar(&signature, "signature", "", "`FILE` with the signature, as openssl dgst or PKCS#11 writes it")
-	c.Flags().StringVar(&hash, "hash", "", "SHA-1, SHA-224, SHA-256, SHA-384 or SHA-512; default the key's own")
-	c.Flags().Bool("json", false, "print JSON")
-	command.CompleteArg(c, client.KeyNames(nil))
-	command.CompleteFlag(c, "hash", command.FixedWords("SHA-1", "SHA-224", "SHA-256", "SHA-384", "SHA-512"))
-	return command.Needs(c, rbac.ReadKeys)
-}
 
 var vaultPrefix = regexp.MustCompile(`^vault:v\d+:`)
 

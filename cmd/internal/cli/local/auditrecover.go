@@ -13,14 +13,14 @@ import (
 	"chancery/internal/exit"
 )
 
-func auditRecoverCommand(name string) *cobra.Command {
+func auditLogOnlyCommand() *cobra.Command {
 	var at snapshotFlags
 	var journals []string
 	var reason string
 	var oldCopy bool
 	var r requestFiles
 	c := &cobra.Command{
-		Use:   name + " [--dir DIR | --config FILE] (--request FILE --reason TEXT [--journal FILE]… | --warrant FILE)",
+		Use:   "audit-log-only [--dir DIR | --config FILE] (--request FILE --reason TEXT [--journal FILE]… | --warrant FILE)",
 		Short: "Continue from a database that lost its newest entries, without using the HSMs",
 		Example: "  chancery recover audit-log-only --request recovery.json --reason \"database restored from last night\"\n" +
 			"  chancery recover audit-log-only --warrant recovery.json",

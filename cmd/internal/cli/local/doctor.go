@@ -48,7 +48,6 @@ func doctorCommand() *cobra.Command {
 
 	d.at.flags(c)
 	c.Flags().StringVar(&d.hsm, "hsm", "", "this HSM only")
-	cmdline.Alias(c.Flags(), "member", "hsm")
 	c.Flags().BoolVar(&d.options.NoLogin, "no-login", false, "do not use the PIN")
 	c.Flags().BoolVar(&d.options.ForceLogin, "force-login", false, "try the PIN even if one more wrong one locks the token")
 	cmdline.Duration(c.Flags(), &d.options.Timeout, "timeout", 10*time.Second,

@@ -22,8 +22,8 @@ func Commands() []*cobra.Command {
 // HSMCommands returns the commands that belong below chancery hsm.
 func HSMCommands() []*cobra.Command {
 	return []*cobra.Command{
-		hsmQualifyCommand(), hsmRehearseCommand(), hsmReplaceCommand("replace"), hsmRestoreCommand("restore"), hsmRetryPINCommand(),
-		hsmTrustCommand(), hsmSupplyCommand(), hsmPrepareCommand(), hsmIAMPolicyCommand(), hsmInitSoftHSMCommand(),
+		hsmQualifyCommand(), hsmRetryPINCommand(), hsmTrustCommand(), hsmSupplyCommand(), hsmPrepareCommand(), hsmIAMPolicyCommand(),
+		hsmInitSoftHSMCommand(),
 	}
 }
 
@@ -35,8 +35,8 @@ func BackupCommands() []*cobra.Command {
 // AuditCommands returns the commands that belong below chancery audit.
 func AuditCommands() []*cobra.Command {
 	return []*cobra.Command{
-		auditOpenCommand(), auditKeysCommand(), auditSurplusCommand(),
-		auditRecoverCommand("recover"), auditRepairCommand(), auditRevokeMissingCommand(), auditAdoptCommand(),
+		auditOpenCommand(), auditKeysCommand(), auditSurplusCommand(), auditRepairCommand(), auditRevokeMissingCommand(),
+		auditAdoptCommand(),
 	}
 }
 

@@ -55,7 +55,6 @@ func hsmQualifyCommand() *cobra.Command {
 
 	f.BoolVar(&q.json, "json", false, "print all facts as JSON")
 	f.StringVar(&q.hsm, "hsm", "", "take module, token and PINs from this entry of hsm.members")
-	cmdline.Alias(f, "member", "hsm")
 	f.StringVar(&q.config, "config", config.InstalledFile, "configuration file, with --hsm")
 	f.StringVar(&q.profile, "profile", "", "`FILE` for the device's profile; it replaces an earlier profile, and no other file")
 	f.StringSliceVar(&q.algorithms, "algorithms", nil,

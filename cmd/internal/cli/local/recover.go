@@ -50,15 +50,11 @@ func recoverCommand() *cobra.Command {
 			"To test a backup without recovering, use chancery backup verify.",
 		RunE: f.checkAndRun,
 	}
-	c.AddCommand(auditRecoverCommand("audit-log-only"), hsmReplaceCommand("replace-hsms"), hsmRestoreCommand("from-manifest"))
+	c.AddCommand(auditLogOnlyCommand(), replaceHSMsCommand(), fromManifestCommand())
 
 	f.at.flags(c)
 	f.backupFlags(c)
 	c.Flags().StringVar(&f.reason, "reason", "", "what happened; the officers sign it and it is recorded in the audit log")
-	c.Flags().BoolVar(&f.rehearse, "rehearse", false, "only test the newest backup, and the backup HSM if it is connected")
-	cmdline.Duration(c.Flags(), &f.maxAge, "max-age", 0, "with --rehearse, exit with code 7 if the backup is older than this")
-	c.Flags().Lookup("rehearse").Hidden = true // chancery backup verify has replaced both
-	c.Flags().Lookup("max-age").Hidden = true
 	c.Flags().StringVar(&f.tokenFile, "admin-token", "admin.token", "`FILE` for the new admin token, if a manifest is restored")
 	f.replacementKeys.Flag(c)
 	f.flags(c)
@@ -86,7 +82,7 @@ func (f *recoverFlags) backupFlags(c *cobra.Command) {
 }
 
 func (f *recoverFlags) checkAndRun(c *cobra.Command, args []string) error {
-	if err := f.checkFlags(c); err != nil {
+	if err := f.checkFlags(); err != nil {
 		return err
 	}
 
@@ -102,14 +98,10 @@ func (f *recoverFlags) checkAndRun(c *cobra.Command, args []string) error {
 	return err
 }
 
-func (f *recoverFlags) checkFlags(c *cobra.Command) error {
+func (f *recoverFlags) checkFlags() error {
 	switch {
 	case f.signedApproval != "" && (f.request != "" || f.reason != ""):
 		return exit.Errorf(exit.Usage, "--warrant carries out what the officers have signed; leave out --request and --reason")
-	case f.rehearse && (f.signedApproval != "" || f.request != ""):
-		return exit.Errorf(exit.Usage, "--rehearse needs no officers; leave out --request and --warrant")
-	case c.Flags().Changed("max-age") && !f.rehearse:
-		return exit.Errorf(exit.Usage, "--max-age requires --rehearse")
 	case f.signedApproval == "" && f.request == "" && !f.rehearse:
 		f.request = defaultRequest
 	}
@@ -140,7 +132,7 @@ func commandAgain(c *cobra.Command, args []string) string {
 	}
 
 	c.Flags().Visit(func(f *pflag.Flag) {
-		if slices.Contains([]string{"request", "reason", "request-expires", "lifetime"}, f.Name) {
+		if slices.Contains([]string{"request", "reason", "request-expires"}, f.Name) {
 			return
 		}
 		values := []string{f.Value.String()}

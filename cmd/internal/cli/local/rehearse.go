@@ -24,23 +24,6 @@ type manifestTest struct {
 	replacements                      command.ReplacementKeys
 }
 
-func hsmRehearseCommand() *cobra.Command {
-	var t manifestTest
-	c := &cobra.Command{
-		Use:   "rehearse --manifest FILE --ledger ID --config BACKUP-SITE.yaml",
-		Short: "Prove that a backup can be restored, without a server",
-		Args:  command.NoArgs,
-		RunE:  func(c *cobra.Command, _ []string) error { return t.run(c) },
-	}
-
-	t.flags(c)
-	cmdline.Duration(c.Flags(), &t.maxAge, "max-age", 0, "exit with code 7 if the manifest is older than this")
-	c.Flags().StringVar(&t.ledger, "ledger", "", ledgerUsage)
-	t.replacements.Flag(c)
-	c.Flags().StringVar(&t.configFile, "config", "", "configuration file that names the backup HSM")
-	return command.NeedsNone(c, "tries a backup on tokens of its own")
-}
-
 func (t *manifestTest) flags(c *cobra.Command) {
 	c.Flags().StringVar(&t.manifest, "manifest", "", "test only this manifest, with its proof beside it; or the newest in this folder")
 	command.OutOrStdoutFlag(c, &t.out, "with --manifest: file for the report, .json or text; default standard output")

@@ -9,18 +9,17 @@ import (
 
 	"chancery/admin/quorum"
 	"chancery/cmd/internal/cli/command"
-	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/recovery"
 	"chancery/internal/exit"
 )
 
-func hsmReplaceCommand(name string) *cobra.Command {
+func replaceHSMsCommand() *cobra.Command {
 	var at snapshotFlags
 	var options recovery.ReplaceOptions
 	var r requestFiles
 	c := &cobra.Command{
-		Use:   name + " --hsm NAME --ledger ID [--dir DIR | --config FILE] (--request FILE | --warrant FILE)",
+		Use:   "replace-hsms --hsm NAME --ledger ID [--dir DIR | --config FILE] (--request FILE | --warrant FILE)",
 		Short: "Replace lost HSMs with the backup HSM, and keep the database",
 		Example: "  chancery recover replace-hsms --hsm far --ledger 4f2a… --request replace.json\n" +
 			"  chancery recover replace-hsms --hsm far --ledger 4f2a… --warrant replace.json",
@@ -52,7 +51,6 @@ func hsmReplaceCommand(name string) *cobra.Command {
 
 	at.flags(c)
 	c.Flags().StringVar(&options.HSM, "hsm", "", "the backup HSM's name in hsm.members")
-	cmdline.Alias(c.Flags(), "member", "hsm")
 	c.Flags().StringVar(&options.Ledger, "ledger", "", ledgerUsage)
 	r.flags(c)
 	return command.NeedsNone(c, "works on a database that no server uses, with the officers' warrant")

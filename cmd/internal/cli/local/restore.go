@@ -13,11 +13,11 @@ import (
 	"chancery/ops/backup"
 )
 
-func hsmRestoreCommand(name string) *cobra.Command {
+func fromManifestCommand() *cobra.Command {
 	var r restoreFlags
 	var replacements command.ReplacementKeys
 	c := &cobra.Command{
-		Use:   name + " --manifest FILE --ledger ID (--request FILE | --config NEW.yaml --warrant FILE)",
+		Use:   "from-manifest --manifest FILE --ledger ID (--request FILE | --config NEW.yaml --warrant FILE)",
 		Short: "Restore the keys of a backup into a new installation, with a new audit log",
 		Example: "  chancery recover from-manifest --manifest manifest.json --ledger 4f2a… --request restore.json\n" +
 			"  chancery recover from-manifest --manifest manifest.json --ledger 4f2a… --config new.yaml --warrant restore.json",

@@ -65,7 +65,7 @@ func TestSignFile(t *testing.T) {
 		c.SetOut(&out)
 		c.SetErr(&out)
 		c.AddCommand(approve.Command())
-		c.SetArgs([]string{"approve", "sign", "--file", file, "--officer", officer, "--key", filepath.Join(dir, officer), "--yes"})
+		c.SetArgs([]string{"approve", "sign", "--file", file, "--officer", officer, "--officer-key", filepath.Join(dir, officer), "--yes"})
 		return c.Execute()
 	}
 

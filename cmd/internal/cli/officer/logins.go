@@ -12,6 +12,9 @@ import (
 	"chancery/internal/plaintext"
 )
 
+// LoginCommands returns the commands for logins at the top of the tree.
+func LoginCommands() []*cobra.Command { return append(client.LoginCommands(), loginsCommand()) }
+
 // loginsCommand is about the terminals at which users are logged in.
 func loginsCommand() *cobra.Command {
 	c := &cobra.Command{Use: "logins", Short: "List and revoke users' command-line logins"}

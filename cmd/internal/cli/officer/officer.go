@@ -1,4 +1,4 @@
-// Package officer is chancery people and chancery auth: users, their roles and logins, and the quorum.
+// Package officer is chancery people and chancery logins: users, their roles and logins, and the quorum.
 package officer
 
 import (
@@ -33,13 +33,14 @@ import (
 	"chancery/internal/textfile"
 )
 
-// Command returns chancery officer.
+// Command returns chancery people.
 func Command() *cobra.Command {
 	c := &cobra.Command{
-		Use: "people", Aliases: []string{"officer"}, Short: "Manage users, their roles and the quorum",
+		Use: "people", Short: "Manage users, their roles and the quorum",
 		Long: "Officers are the users who vote. Only they can change who has access, with which keys and roles, and the quorum:\n" +
 			"each command that does so submits a request (chancery approve).",
 	}
+	cmdline.Lacks(c, "create", "chancery people invite creates a link with which a user enrols")
 	c.AddCommand(officerNew(), officerList(), officerShow(), officerInvite(), officerWithdraw(), officerAccept(), officerAdd(),
 		officerRemove(), officerRoles(), officerQuorum(), officerChange())
 	return c
@@ -160,7 +161,7 @@ func officerInvite() *cobra.Command {
 	var lifetime time.Duration
 	var asJSON bool
 	c := &cobra.Command{
-		Use: "invite NAME --role ROLE", Aliases: []string{"create"}, Short: "Create a link with which a user enrols passkeys",
+		Use: "invite NAME --role ROLE", Short: "Create a link with which a user enrols passkeys",
 		Example: "  chancery people invite ada --role administrator --role crypto-officer",
 		Long: "The link works once. The passkeys take effect when the officers approve them. NAME may be an existing user who needs\n" +
 			"another passkey or has lost all passkeys; then no role is needed.",
@@ -398,7 +399,6 @@ func officerAdd() *cobra.Command {
 
 	g.Flags(c)
 	c.Flags().StringVar(&public, "public-key", "", "PEM file of the public key (FILE.pub of chancery people new-key)")
-	cmdline.Alias(c.Flags(), "public", "public-key")
 	RoleFlags(c, &roles)
 	return command.Needs(c, rbac.ReadOfficers, rbac.ReadApprovals, rbac.Propose)
 }
@@ -572,7 +572,7 @@ func officerChange() *cobra.Command {
 func officerNew() *cobra.Command {
 	var out string
 	n := &cobra.Command{
-		Use: "new-key NAME --out FILE", Aliases: []string{"new"}, Short: "Generate an officer's CLI key on their own machine",
+		Use: "new-key NAME --out FILE", Short: "Generate an officer's CLI key on their own machine",
 		Example: "  chancery people new-key bob --out bob.pem",
 		Long:    "Writes the private key to FILE (0600) and the public key, which chancery init needs, to FILE.pub.",
 		RunE: func(c *cobra.Command, args []string) error {

@@ -34,11 +34,12 @@ import (
 
 // editing is the command policy edit.
 type editing struct {
-	g    approve.Request
-	yes  bool
-	file string // in place of an editor
-	kind feature.PolicyKind
-	name string
+	g     approve.Request
+	yes   bool
+	draft bool   // save the policy, and do not ask the officers
+	file  string // in place of an editor
+	kind  feature.PolicyKind
+	name  string
 
 	before  jsontext.Value // the document in force; nil: there is none
 	version uint64
@@ -57,6 +58,7 @@ func policyEditCommand() *cobra.Command {
 
 	e.g.Flags(c)
 	c.Flags().StringVarP(&e.file, "file", "f", "", "take the new policy from this JSON or YAML `FILE`, instead of an editor")
+	c.Flags().BoolVar(&e.draft, "draft", false, "only save the policy on the server as a draft; needs policies.write")
 	c.Flags().BoolVarP(&e.yes, "yes", "y", false, "do not ask for confirmation")
 	command.CompleteArg(c, kindNames, namesOfTypedKind)
 	return command.Needs(c, rbac.ReadPolicies, rbac.ReadApprovals, rbac.Propose)
@@ -175,6 +177,10 @@ func (e *editing) editAndRequest(c *cobra.Command, file string) error {
 
 // request shows what a change does, and asks the officers for it.
 func (e *editing) request(c *cobra.Command, change policy.Change) error {
+	if e.draft {
+		return e.saveDraft(c, change)
+	}
+
 	var now []adminapi.Policy
 	if e.before != nil {
 		now = []adminapi.Policy{{Kind: e.kind.Name, Name: e.name, Document: e.before}}
@@ -209,6 +215,18 @@ func (e *editing) request(c *cobra.Command, change policy.Change) error {
 
 	e.g.Warned = true
 	return e.g.Run(c, admin.ChangePolicy, policy.Parameters{Changes: changes})
+}
+
+func (e *editing) saveDraft(c *cobra.Command, change policy.Change) error {
+	saved, err := e.g.API.Post(c.Context(), adminapi.DraftPolicy.For(e.kind.Name, e.name), adminapi.DraftRequest{Document: change.Document})
+	if err != nil {
+		return err
+	}
+
+	if e.g.JSON {
+		return plaintext.PrintJSON(c.OutOrStdout(), saved)
+	}
+	return plaintext.Printf(c.OutOrStdout(), "%s %s version %d is %s\n", shownKind(saved.Kind), saved.Name, saved.Version, saved.State)
 }
 
 // edit runs the editor until the file has a valid policy, or the user gives up.

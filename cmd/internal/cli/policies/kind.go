@@ -2,7 +2,6 @@ package policies
 
 import (
 	"context"
-	"encoding/json/jsontext"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,14 +12,12 @@ import (
 	"chancery/admin/adminapi"
 	"chancery/admin/policy"
 	"chancery/api/rbac"
-	"chancery/cmd/features"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/ops/requests"
 )
 
 // Kind holds what the commands of a group share, if each of its resources is a policy.
@@ -67,44 +64,6 @@ func (k Kind) Retire(c *cobra.Command) *cobra.Command {
 	g.Flags(c)
 	command.CompleteArg(c, client.PolicyNames(k.Name))
 	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
-}
-
-// Create asks the officers for a new policy. It refuses a name that is in use, because the request would replace all its settings.
-func (k Kind) Create(c *cobra.Command, g *approve.Request, name string, document jsontext.Value) error {
-	if err := document.Canonicalize(); err != nil {
-		return exit.Errorf(exit.Usage, "%s %s: %w", k.Noun, plaintext.Visible(name), err)
-	}
-
-	declared, _ := requests.PolicyKinds(features.All()).Find(k.Name)
-	if err := declared.Read(name, document); err != nil {
-		return exit.Errorf(exit.Usage, "%s %s: %w", k.Noun, plaintext.Visible(name), err)
-	}
-
-	inForce, err := k.InForce(c.Context(), &g.API)
-	if err != nil {
-		return err
-	}
-	if slices.ContainsFunc(inForce, func(p adminapi.Policy) bool { return p.Name == name }) {
-		return fmt.Errorf("the %s %s exists; to change it, use chancery policy edit %s %[2]s",
-			k.Noun, plaintext.Visible(name), shownKind(k.Name))
-	}
-
-	return g.Run(c, admin.ChangePolicy, policy.Parameters{Changes: []policy.Change{{Kind: k.Name, Name: name, Document: document}}})
-}
-
-// ReadWhole reads the file that has a whole policy. It refuses the flags that would set parts of it.
-func ReadWhole(c *cobra.Command, file string, parts ...string) ([]byte, error) {
-	for _, flag := range parts {
-		if c.Flags().Changed(flag) {
-			return nil, exit.Errorf(exit.Usage, "--file has all the settings; leave --%s out, and write it into the file", flag)
-		}
-	}
-
-	document, err := command.ReadDocument(file)
-	if err != nil {
-		return nil, exit.With(exit.Usage, err)
-	}
-	return document, nil
 }
 
 // RefuseEmptyLists fails for a flag that was given no value, as by an unset shell variable. An empty list would lift a limit.

@@ -2,7 +2,6 @@
 package policies
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"encoding/json/jsontext"
@@ -17,14 +16,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/admin"
 	"chancery/admin/adminapi"
 	"chancery/admin/policy"
 	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
-	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
@@ -47,8 +44,8 @@ func Command() *cobra.Command {
 			"  chancery profile show tls-server > web.json\n  chancery profile preview web --file web.json --csr request.pem\n" +
 			"  chancery policy edit profile web --file web.json",
 	}
-	c.AddCommand(profileCreateCommand(), profileListCommand(), profileShowCommand(), profileDraftCommand(), profilePreviewCommand(),
-		profileActivateCommand(), profileRetireCommand(), profileImportCommand())
+	cmdline.Lacks(c, "create", "chancery policy edit profile NAME creates one")
+	c.AddCommand(profileListCommand(), profileShowCommand(), profilePreviewCommand(), profileRetireCommand(), profileImportCommand())
 	return c
 }
 
@@ -135,33 +132,6 @@ func ReadFile(name, file string) (jsontext.Value, error) {
 	}
 
 	return v, nil
-}
-
-func profileDraftCommand() *cobra.Command {
-	var r client.Remote
-	var file string
-	c := &cobra.Command{
-		Use:   "draft NAME --file FILE",
-		Short: "Save a draft on the server without activating it",
-		RunE: command.WithName(func(c *cobra.Command, name string) error {
-			doc, err := ReadFile(name, file)
-			if err != nil {
-				return err
-			}
-
-			p, err := r.Post(c.Context(), adminapi.DraftPolicy.For(ca.ProfilePolicy, name), adminapi.DraftRequest{Document: doc})
-			if err != nil {
-				return err
-			}
-
-			return plaintext.Printf(c.OutOrStdout(), "profile %s version %d is %s\n", p.Name, p.Version, p.State)
-		}),
-	}
-
-	r.Flags(c)
-	c.Flags().StringVarP(&file, "file", "f", "", "`FILE` with the profile, JSON or YAML")
-	command.CompleteArg(c, client.ProfileNames)
-	return command.Needs(c, rbac.WritePolicies)
 }
 
 func profilePreviewCommand() *cobra.Command {
@@ -260,49 +230,8 @@ func showCertificate(c *cobra.Command, p adminapi.Preview) error {
 	return pem.Encode(c.OutOrStdout(), block)
 }
 
-func profileActivateCommand() *cobra.Command {
-	var g approve.Request
-	var file string
-	var version uint64
-	c := &cobra.Command{
-		Use: "activate NAME", Short: "Ask the officers to activate a profile",
-		Long: "The officers sign the exact text of the profile. Existing certificates are not affected.",
-		RunE: command.WithName(func(c *cobra.Command, name string) error {
-			var doc jsontext.Value
-			if file != "" {
-				var err error
-				if doc, err = ReadFile(name, file); err != nil {
-					return err
-				}
-			} else {
-				if version == 0 {
-					return exit.Errorf(exit.Usage, "give --file FILE, or --version N of a draft")
-				}
-
-				p, err := fetchPolicy(c, &g.API, ca.ProfilePolicy, name, version)
-				if err != nil {
-					return err
-				}
-				doc = jsontext.Value(bytes.Clone(p.Document))
-				if err := doc.Canonicalize(); err != nil {
-					return err
-				}
-			}
-
-			return g.Run(c, admin.ChangePolicy,
-				policy.Parameters{Changes: []policy.Change{{Kind: ca.ProfilePolicy, Name: name, Document: doc}}})
-		}),
-	}
-
-	g.Flags(c)
-	c.Flags().StringVarP(&file, "file", "f", "", "`FILE` with the profile, JSON")
-	c.Flags().Uint64Var(&version, "version", 0, "activate this draft or older version, instead of --file")
-	command.CompleteArg(c, client.ProfileNames)
-	return command.Needs(c, rbac.ReadPolicies, rbac.ReadApprovals, rbac.Propose)
-}
-
 func profileRetireCommand() *cobra.Command {
-	return profiles.Retire(&cobra.Command{
+	return Kind{Name: ca.ProfilePolicy, Noun: "profile"}.Retire(&cobra.Command{
 		Use: "retire NAME", Short: "Ask the officers to deactivate a profile",
 		Example: "  chancery profile retire web --reason \"replaced by tls-server\"",
 		Long:    "If a built-in profile has the same name, it applies again.",

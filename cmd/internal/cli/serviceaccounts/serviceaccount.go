@@ -27,10 +27,10 @@ import (
 	"chancery/kms/kmsapi"
 )
 
-// Command returns chancery machine.
+// Command returns chancery service-account.
 func Command() *cobra.Command {
 	c := &cobra.Command{
-		Use: "service-account", Aliases: []string{"machine"}, Short: "Manage the API tokens and client certificates of programs",
+		Use: "service-account", Short: "Manage the API tokens and client certificates of programs",
 		Long: "Each service account has roles, an expiry and an owner (its creator). It can do no more than its owner may grant,\n" +
 			"and its owner cannot approve its requests. It cannot create other service accounts.",
 	}
@@ -115,7 +115,7 @@ func serviceAccountNewToken() *cobra.Command {
 	var m serviceAccountMaker
 	var out string
 	c := &cobra.Command{
-		Use: "create NAME --role ROLE", Aliases: []string{"new-token"}, Short: "Create a service account with an API token",
+		Use: "create NAME --role ROLE", Short: "Create a service account with an API token",
 		Example: "  chancery service-account create ci --role signer,key=release --out ci.token\n" +
 			"  chancery service-account create shop --role encrypt,key=orders --role decrypt,key=orders",
 		Long: "The token is shown once, or written to a file (0600) with --out. Programs use it with chancery login --token-file.",

@@ -75,7 +75,7 @@ func (s *signServer) connect(ctx context.Context) error {
 	}
 
 	target := s.Target
-	isResolved := target.Resolve(connection.Habits{Vouched: true, MixVariables: true}) == nil
+	isResolved := target.Resolve(connection.Options{Vouched: true, MixVariables: true}) == nil
 	if !isResolved || target.Credential != (connection.Credential{}) {
 		return err
 	}
@@ -109,7 +109,7 @@ func VerifyCommand() *cobra.Command {
 		}
 
 		roots, err := t.TrustedRoots()
-		if err == nil && roots == "" { // as released, the system's roots are not trusted unasked
+		if err == nil && roots == "" { // the system's roots are not trusted unasked
 			err = errors.New("trusted roots: there are none; give --roots FILE, or log in with chancery login URL --fingerprint SHA256")
 		}
 
@@ -119,6 +119,10 @@ func VerifyCommand() *cobra.Command {
 	c.Flags().StringVar(&t.Roots, "roots", "", "PEM `FILE` of the trusted roots (CHANCERY_ROOT); default: those of the context")
 	c.Flags().StringVar(&t.Context, "context", "", "`NAME` of the stored login whose roots are trusted; default: the current one")
 	c.Flags().StringVar(&dir, "dir", "", "`FOLDER` of chancery dev whose root is trusted; default "+command.DevDir+" if it exists")
+	c.Flags().StringVar(&t.Server, "server", "", "with --key: `URL` of the server (CHANCERY_URL)")
+	c.Flags().StringVar(&t.TokenFile, "token-file", "", "with --key: `FILE` that holds an API token")
+	c.Flags().StringVar(&t.ClientCert, "client-cert", "", "with --key: PEM `FILE` of a client certificate and chain, for listen.admin")
+	c.Flags().StringVar(&t.ClientKey, "client-key", "", "with --key: PEM `FILE` of the client certificate's private key")
 	addRawVerification(c, func() client.Remote { return client.Remote{Target: t, Dir: dir} })
 	return command.NeedsNone(c, "verifies a file")
 }
@@ -130,7 +134,7 @@ func addRawVerification(c *cobra.Command, server func() client.Remote) {
 		"check a raw RSA or ECDSA signature in --sig with the key of this `NAME`; needs a login with keys.read")
 	c.Flags().StringVar(&hash, "hash", "", "with --key: SHA-1, SHA-224, SHA-256, SHA-384 or SHA-512; default: the key's own")
 	command.CompleteFlag(c, "key", client.KeyNames(nil))
-	for _, other := range []string{"format", "trust", "keyring", "signer", "offline", "allow-changes", "exclude"} {
+	for _, other := range []string{"format", "keyring", "signer", "offline", "allow-changes", "exclude"} {
 		c.MarkFlagsMutuallyExclusive("key", other)
 	}
 

@@ -34,6 +34,8 @@ func Command() *cobra.Command {
 	refusals := workloads.RefusalsCommand("ssh", adminapi.ListDeviceRefusals,
 		"Show why users, hosts and devices were refused, and what to do")
 
+	cmdline.Lacks(c, "create", "chancery connect NAME --for ssh creates an SSH CA")
+
 	const public = "its routes are public"
 	c.AddCommand(
 		command.Needs(sshclient.LoginCommand(reach), rbac.EnrolCertificates),
@@ -41,7 +43,7 @@ func Command() *cobra.Command {
 		command.NeedsNone(sshclient.SetupCommand(reach), public),
 		command.NeedsNone(sshclient.EnrolCommand(reach), public),
 		command.NeedsNone(sshclient.RenewCommand(reach), public),
-		createCommand(), retireCommand(), rolesCommand(), inviteCommand(), listCommand(), showCommand(), revokeCommand(),
+		retireCommand(), rolesCommand(), inviteCommand(), listCommand(), showCommand(), revokeCommand(),
 		importCommand(), refusals)
 
 	return c

@@ -62,7 +62,7 @@ func tokenCommand() *cobra.Command {
 		if workload.CheckPath(path) != nil {
 			return exit.Errorf(exit.Usage, "%s is not the path of a login; chancery workload list shows them", plaintext.Visible(args[0]))
 		}
-		if err := to.Resolve(connection.Habits{Vouched: jwtFile != ""}); err != nil {
+		if err := to.Resolve(connection.Options{Vouched: jwtFile != ""}); err != nil {
 			return err
 		}
 

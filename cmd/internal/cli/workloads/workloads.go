@@ -26,15 +26,9 @@ import (
 func Command() *cobra.Command {
 	c := &cobra.Command{Use: "workload", Short: "Log in a pod or job, list workload logins, and see why one was refused"}
 	cmdline.Lacks(c, "create", "chancery connect creates a login with all that it needs, and chancery apply one from a file")
-	c.AddCommand(ReleasedCommands()...)
-	c.AddCommand(showCommand())
-	return c
-}
-
-// ReleasedCommands returns the commands that were released below chancery auth.
-func ReleasedCommands() []*cobra.Command {
 	refusals := RefusalsCommand("workload", adminapi.ListRefusals, "Show why logins, tokens and requests to PKI mounts were refused")
-	return []*cobra.Command{listCommand(), refusals, revokeCommand(), tokenCommand()}
+	c.AddCommand(listCommand(), showCommand(), refusals, revokeCommand(), tokenCommand())
+	return c
 }
 
 func policyOf(kind, name string, builtIn bool) string {

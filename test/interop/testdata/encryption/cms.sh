@@ -7,6 +7,6 @@ decrypt() { pkcs11-tool --module "$PKCS11_MODULE_PATH" --decrypt -m RSA-PKCS-OAE
 decrypt --hash-algorithm SHA-1 --mgf MGF1-SHA1
 cmp opened secret
 refused CKR_ decrypt --hash-algorithm SHA256 --mgf MGF1-SHA256
-chancery sealing trace bare > trace
+chancery audit list --ciphertext bare > trace
 test "$(grep -c 'decrypt  *done  *aws-2 ' trace)" = 1
 grep 'decrypt  *refused' trace

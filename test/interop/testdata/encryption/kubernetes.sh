@@ -29,7 +29,7 @@ stop
 start --encryption-provider-config encryption.yaml
 await $! api -o read.json $secrets/one
 jq -r .data.text read.json | base64 -d | cmp - secret
-chancery sealing trace stored | grep 'decrypt  *done  *cp1 '
+chancery audit list --ciphertext stored | grep 'decrypt  *done  *cp1 '
 
 # The checks that the manual names for probes and balancers do not depend on the plugin.
 await $! api https://127.0.0.1:6443/readyz/kms-providers

@@ -20,12 +20,12 @@ sql "CREATE DATABASE shop; CREATE TABLE shop.secret (t TEXT); INSERT INTO shop.s
 stop
 grep -rq in-the-clear data
 if grep -r $text data; then fail "a file has the text of the row"; fi
-VAULT_TOKEN=$(chancery machine new-token database --role sealer,key=orders --role opener,key=orders 2> token.log)
+VAULT_TOKEN=$(chancery service-account create database --role sealer,key=orders --role opener,key=orders 2> token.log)
 start
 test "$(sql 'SELECT t FROM shop.secret')" = $text
-chancery machine revoke "$(grep -o '^[0-9a-f]\{16\}' token.log)" --reason 'the running database must survive this'
+chancery service-account revoke "$(grep -o '^[0-9a-f]\{16\}' token.log)" --reason 'the running database must survive this'
 sql "INSERT INTO shop.secret SELECT REPEAT('x', 1000) FROM shop.seq_1_to_2000; FLUSH TABLES shop.secret FOR EXPORT; UNLOCK TABLES"
 test "$(sql 'SELECT count(*) FROM shop.secret')" = 2001
 stop
 refused 'permission denied' mariadbd --defaults-file="$PWD/my.cnf"
-chancery sealing show orders | grep key-export
+chancery key show orders --usage | grep key-export

@@ -19,4 +19,4 @@ async function main() {
 }
 main()
 END
-test "$(chancery sealing trace message | grep -c 'context.app=shop')" = 4
+test "$(chancery audit list --ciphertext message | grep -c 'context.app=shop')" = 4

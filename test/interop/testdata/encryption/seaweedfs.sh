@@ -13,4 +13,4 @@ AWS_ACCESS_KEY_ID=id AWS_SECRET_ACCESS_KEY=secret aws s3api put-object --endpoin
 	--body secret --server-side-encryption aws:kms --ssekms-key-id alias/orders || fail "not stored"
 s3 http://127.0.0.1:8333/shop/secret | cmp - secret || fail "not read"
 if grep -r $text data; then fail "a file has the object's text"; fi
-chancery sealing pending orders | grep 'data-key .*shop'
+chancery encryption pending orders | grep 'data-key .*shop'

@@ -17,7 +17,7 @@ END
 	tofu -chdir="$1" apply -auto-approve -no-color
 	if grep $text "$1/terraform.tfstate"; then fail "the state is in the clear"; fi
 	tofu -chdir="$1" output -raw secret | cmp - secret
-	chancery sealing trace "$1/terraform.tfstate" | grep 'decrypt  *done  *app '
+	chancery audit list --ciphertext "$1/terraform.tfstate" | grep 'decrypt  *done  *app '
 }
 # The variables for the rest of AWS are left to AWS.
 export TF_VAR_chancery_access_key=$AWS_ACCESS_KEY_ID TF_VAR_chancery_secret_key=$AWS_SECRET_ACCESS_KEY

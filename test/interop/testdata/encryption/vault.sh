@@ -10,6 +10,6 @@ export VAULT_ADDR=http://127.0.0.1:8200 VAULT_TOKEN=root
 vault server -dev -dev-root-token-id root > vault.log 2>&1 &
 await $! curl -fsS -H 'X-Vault-Token: root' -d '{"type": "transit"}' $VAULT_ADDR/v1/sys/mounts/transit
 vault write -field ciphertext transit/encrypt/old plaintext=aGk= > theirs
-chancery reseal theirs --from vault:transit/old --to orders --out ours
-chancery sealing trace ours | grep 'encrypt  *done'
-test "$(vault write -field plaintext transit/decrypt/old ciphertext="$(chancery reseal ours --to vault:old)")" = aGk=
+chancery reencrypt theirs --from vault:transit/old --to orders --out ours
+chancery audit list --ciphertext ours | grep 'encrypt  *done'
+test "$(vault write -field plaintext transit/decrypt/old ciphertext="$(chancery reencrypt ours --to vault:old)")" = aGk=

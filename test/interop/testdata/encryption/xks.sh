@@ -2,7 +2,7 @@
 set +x
 checks=0
 login() {
-	chancery machine aws-key --token-file "$1.token" --xks "$2" > store.json
+	chancery service-account aws-key --token-file "$1.token" --xks "$2" > store.json
 	prefix=$(jq -r .XksProxyUriPath store.json)
 	user=$(jq -r '.XksProxyAuthenticationCredential | .AccessKeyId + ":" + .RawSecretAccessKey' store.json)
 }

@@ -22,7 +22,7 @@ openssl req -new -key www.key -subj /CN=host.example.internal -addext subjectAlt
 jq -Rs '{csr: ., profile: "tls-client"}' host.csr |
 	curl -fsS --cacert "$root" -H "Authorization: Bearer $(cat "$SITE/admin.token")" --json @- "$CA/api/v1/certificates" |
 	jq -j '.certificate, .chain' > host.pem
-chancery machine add-certificate deploy-host --cert host.pem --role enroller
+chancery service-account add-certificate deploy-host --cert host.pem --role enroller
 export VAULT_ADDR=$PROGRAMS
 refused 'Code: 400' vault login -method cert
 export VAULT_CLIENT_CERT=host.pem VAULT_CLIENT_KEY=www.key
