@@ -16,6 +16,7 @@ import (
 	"chancery/audit"
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
+	"chancery/internal/phrase"
 )
 
 // permanentIdentifier is the type that ACME has for a name of the kind [san.Device].
@@ -103,7 +104,7 @@ func (in attestationResponse) verify(req *request, c Challenge, now time.Time) (
 	case req.dir.Attestation == nil:
 		return nil, errors.New("this provisioner no longer accepts attestations; ask an administrator for another directory")
 	case in.Error != "":
-		return nil, fmt.Errorf("the device could not get an attestation, and reports %s", quote(in.Error))
+		return nil, phrase.Errorf("the device could not get an attestation, and reports %s", quote(in.Error))
 	case in.Object == "":
 		return nil, errors.New("the response has no attObj; on Apple devices set Attest and HardwareBound to true")
 	}
@@ -123,10 +124,11 @@ func (in attestationResponse) verify(req *request, c Challenge, now time.Time) (
 func (a *Attestation) checkDevice(r *attest.Result, ordered string) error {
 	if !slices.Contains(r.Identifiers, ordered) {
 		if r.Format != attest.Apple {
-			return fmt.Errorf("the order is for %s, but the attestation is of %s; order the permanentIdentifier of the AK certificate",
+			return phrase.Errorf("the order is for %s, but the attestation is of %s; order the permanentIdentifier of the AK certificate",
 				ordered, r.Identifiers[0])
 		}
-		return fmt.Errorf("the order is for %s, but the attestation is of %s; on Apple devices set ClientIdentifier to the serial number",
+		return phrase.Errorf(
+			"the order is for %s, but the attestation is of %s; on Apple devices set ClientIdentifier to the serial number",
 			ordered, r.Identifiers[0])
 	}
 

@@ -13,6 +13,7 @@ import (
 	"chancery/acme/validation"
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
+	"chancery/internal/phrase"
 )
 
 // Attestation makes a provisioner certify devices by the challenge device-attest-01. The provisioner then certifies nothing else.
@@ -167,7 +168,7 @@ func (a *Attestation) accepts(r *attest.Result, id string) bool {
 // checkProfile returns an error if no device could get a certificate of a profile from an issuer with these name constraints.
 func (a *Attestation) checkProfile(profile *certprofile.Profile, limits []*certprofile.Constraints) error {
 	if !slices.Contains(profile.Names.Kinds, san.Device) || !profile.FreeCommonName() {
-		return fmt.Errorf("profile %s is not for devices; name attested-device, or one with the kind device and subject.common_name any",
+		return phrase.Errorf("profile %s is not for devices; name attested-device, or one with the kind device and subject.common_name any",
 			profile.Name)
 	}
 
@@ -175,7 +176,7 @@ func (a *Attestation) checkProfile(profile *certprofile.Profile, limits []*certp
 	for _, c := range append(slices.Clip(limits), &profile.Names.Constraints) {
 		// The constraints of a certificate say nothing about other kinds; the constraints of a profile refuse them.
 		onlyOthers := len(c.Permit) > 0 && !slices.ContainsFunc(c.Permit, isDevice)
-		if onlyOthers && c.Refuses(san.Name{Kind: san.Device, Value: "SAMPLE"}) != "" {
+		if onlyOthers && !c.Refuses(san.Name{Kind: san.Device, Value: "SAMPLE"}).IsZero() {
 			return fmt.Errorf("profile %s or its issuer permits only names of other kinds than device", profile.Name)
 		}
 	}
@@ -185,15 +186,15 @@ func (a *Attestation) checkProfile(profile *certprofile.Profile, limits []*certp
 
 // Warnings tells the officers, before a vote, which devices a provisioner lets in besides the devices that are listed one by one, and which
 // roots it newly trusts. earlier is its previous setting, or nil.
-func (a *Attestation) Warnings(provisioner string, earlier *Attestation, now time.Time) (out []string) {
+func (a *Attestation) Warnings(provisioner string, earlier *Attestation, now time.Time) (out []phrase.Phrase) {
 	if a.AnyDevice {
-		out = append(out, fmt.Sprintf("provisioner %s lets any device enrol that its roots vouch for, no matter who owns it; "+
+		out = append(out, phrase.Of("provisioner %s lets any device enrol that its roots vouch for, no matter who owns it; "+
 			"Apple's root vouches for every Apple device in the world", provisioner))
 	}
 
 	for _, entry := range a.Devices {
 		if start, open := parseDeviceEntry(entry); open {
-			out = append(out, fmt.Sprintf("provisioner %s lets any device enrol whose identifier begins with %s, no matter who owns it",
+			out = append(out, phrase.Of("provisioner %s lets any device enrol whose identifier begins with %s, no matter who owns it",
 				provisioner, start))
 		}
 	}
@@ -202,7 +203,7 @@ func (a *Attestation) Warnings(provisioner string, earlier *Attestation, now tim
 		for _, root := range a.Roots[format].Certificates {
 			isNew := earlier == nil || !earlier.Roots[format].Has(attest.Fingerprint(root))
 			if isNew && !now.After(root.NotAfter) {
-				out = append(out, fmt.Sprintf("provisioner %s will trust %s to vouch for %s devices until %s; check its SHA-256: %s",
+				out = append(out, phrase.Of("provisioner %s will trust %s to vouch for %s devices until %s; check its SHA-256: %s",
 					provisioner, quote(root.Subject.CommonName), format, root.NotAfter.Format(time.DateOnly), attest.Fingerprint(root)))
 			}
 		}

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/net/publicsuffix"
 
 	"chancery/ca/san"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -325,9 +326,9 @@ func (p Names) checkEntries() error {
 		}
 
 		if ascii, err := idna.Lookup.ToASCII(e); err == nil && ascii != strings.ToLower(e) {
-			return fmt.Errorf("%.253q is an internationalized domain name; enter its ASCII (Punycode) form, %.253s", e, ascii)
+			return phrase.Errorf("%.253q is an internationalized domain name; enter its ASCII (Punycode) form, %.253s", e, ascii)
 		}
-		return fmt.Errorf("%.253q is neither a lower-case domain like corp.example nor a network like 10.0.0.0/8", e)
+		return phrase.Errorf("%.253q is neither a lower-case domain like corp.example nor a network like 10.0.0.0/8", e)
 	}
 	return nil
 }

@@ -100,7 +100,7 @@ func (r review) checkProfilesStay() error {
 		}
 		for _, d := range r.Before.Kind(PolicyKind) {
 			if !r.Changed(d.Kind, d.Name) && slices.Contains(feature.ReferencesIn(d.JSON).Profiles, c.Name) {
-				return fmt.Errorf("profile %s is used by provisioner %s; change that first", c.Name, d.Name)
+				return phrase.Errorf("profile %s is used by provisioner %s; change that first", c.Name, d.Name)
 			}
 		}
 	}
@@ -169,7 +169,7 @@ func provisionerNames(set *policy.Set) []string {
 }
 
 // stoppedProvisioners says which orders work now and would fail after a change. That may be meant, so it is not refused.
-func (r review) stoppedProvisioners() (warnings []string) {
+func (r review) stoppedProvisioners() (warnings []phrase.Phrase) {
 	for _, name := range provisionerNames(r.After) {
 		old := r.provisioner(r.Before, name)
 		next := r.provisioner(r.After, name)
@@ -178,7 +178,7 @@ func (r review) stoppedProvisioners() (warnings []string) {
 		}
 		for _, profile := range next.Offered() {
 			if err := r.checkProfile(r.After, next, profile); err != nil && r.checkProfile(r.Before, old, profile) == nil {
-				warnings = append(warnings, fmt.Sprintf("provisioner %s would refuse every order with profile %s: %v", name, profile, err))
+				warnings = append(warnings, phrase.Of("provisioner %s would refuse every order with profile %s: %v", name, profile, err))
 			}
 		}
 	}
@@ -187,7 +187,7 @@ func (r review) stoppedProvisioners() (warnings []string) {
 }
 
 // stoppedRenewals warns of the certificates whose names their provisioner would no longer permit.
-func (s *Server) stoppedRenewals(ctx context.Context, r review, by admin.Principal) ([]string, error) {
+func (s *Server) stoppedRenewals(ctx context.Context, r review, by admin.Principal) ([]phrase.Phrase, error) {
 	type versions struct{ old, next *Provisioner } // next is nil if it is removed
 	changed := map[string]versions{}
 	for _, name := range provisionerNames(r.Before) {
@@ -227,7 +227,7 @@ func (s *Server) stoppedRenewals(ctx context.Context, r review, by admin.Princip
 }
 
 // droppedNames warns of a first policy of the default provisioner that lacks the limits of acme.names, which it replaces.
-func (r review) droppedNames() []string {
+func (r review) droppedNames() []phrase.Phrase {
 	if _, defined := r.Before.Find(PolicyKind, DefaultProvisioner); defined {
 		return nil
 	}
@@ -242,11 +242,13 @@ func (r review) droppedNames() []string {
 	if !dropsPermit && !dropsDeny {
 		return nil
 	}
-	return []string{"the policy of the default provisioner replaces acme.names of the configuration file, and lacks its limits"}
+	return []phrase.Phrase{
+		phrase.Of("the policy of the default provisioner replaces acme.names of the configuration file, and lacks its limits"),
+	}
 }
 
 // admittedDevices says which devices and roots a changed provisioner lets in.
-func (r review) admittedDevices() (warnings []string) {
+func (r review) admittedDevices() (warnings []phrase.Phrase) {
 	for _, c := range r.Changes {
 		if c.Kind != PolicyKind {
 			continue
@@ -330,7 +332,7 @@ func (r review) checkProfile(set *policy.Set, p *Provisioner, name string) error
 
 // escapedConstraints warns of each profile whose orders would move to an issuer that lacks the name constraints of the current
 // one. These may be all that limits the provisioner's names.
-func (r review) escapedConstraints() (warnings []string) {
+func (r review) escapedConstraints() (warnings []phrase.Phrase) {
 	for _, name := range provisionerNames(r.After) {
 		old := r.provisioner(r.Before, name)
 		next := r.provisioner(r.After, name)
@@ -350,7 +352,7 @@ func (r review) escapedConstraints() (warnings []string) {
 				continue
 			}
 			if route, err := r.routeOf(r.After, profile, next.Issuer); err == nil && !keepsConstraints(route, was) {
-				warnings = append(warnings, fmt.Sprintf("issuer %s lacks the name constraints of %s, so with profile %s "+
+				warnings = append(warnings, phrase.Of("issuer %s lacks the name constraints of %s, so with profile %s "+
 					"the clients of provisioner %s may get names that they are refused now", route.Issuer, was.Issuer, profile, name))
 			}
 		}

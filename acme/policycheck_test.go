@@ -16,6 +16,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
 	"chancery/feature"
+	"chancery/internal/phrase"
 	"chancery/test/fake/attester"
 	"chancery/test/kit/expect"
 )
@@ -60,7 +61,7 @@ func TestRootsOutOfDateAreNamedBeforeTheVote(t *testing.T) {
 		text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 		document := fmt.Appendf(nil, `{"attestation": {"devices": ["A"], "roots": {"tpm": %q}}}`, text)
 		change := policy.Change{Kind: PolicyKind, Name: "devices", Document: document}
-		got := strings.Join(review{Review: feature.NewReview(policy.NewSet(), change)}.admittedDevices(), "\n")
+		got := strings.Join(phrase.Strings(review{Review: feature.NewReview(policy.NewSet(), change)}.admittedDevices()), "\n")
 		if !strings.Contains(got, want.has) || strings.Contains(got, want.lacks) {
 			t.Errorf("valid from year %d: %s", years, got)
 		}
@@ -117,5 +118,6 @@ func TestChangeOfAProvisionerNamesTheRenewalsThatItStops(t *testing.T) {
 	s.cfg.Storage.Accounts = labAccounts{}
 	warnings, err := s.stoppedRenewals(t.Context(), review{Review: r}, admin.Principal{})
 	expect.Outcome(t, "stoppedRenewals", err, "")
-	expect.Contains(t, "the warnings", strings.Join(warnings, "\n"), "1 valid certificate could no longer be renewed: pay.corp.test")
+	expect.Contains(t, "the warnings", strings.Join(phrase.Strings(warnings), "\n"),
+		"1 valid certificate could no longer be renewed: pay.corp.test")
 }

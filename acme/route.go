@@ -87,7 +87,7 @@ func (p Names) anyAllowed(kinds []san.Kind, limits []*certprofile.Constraints) b
 	for _, entry := range entries {
 		for _, n := range samplesOf(entry) {
 			orderable := slices.Contains(kinds, n.Kind) && p.permits(n)
-			refuses := func(c *certprofile.Constraints) bool { return c.Refuses(n) != "" }
+			refuses := func(c *certprofile.Constraints) bool { return !c.Refuses(n).IsZero() }
 			if orderable && !slices.ContainsFunc(limits, refuses) {
 				return true
 			}

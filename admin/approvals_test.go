@@ -884,12 +884,12 @@ func TestOnlyARequestThatStaysPendingIsObsolete(t *testing.T) {
 	}))
 
 	id := r.propose("k").ID
-	if got := must(r.approvals.Show(t.Context(), id)).Obsolete; got != "its key exists" {
+	if got := must(r.approvals.Show(t.Context(), id)).Obsolete.String(); got != "its key exists" {
 		t.Errorf("while it is pending: %q", got)
 	}
 
 	meanwhile = func() { must(r.approvals.Cancel(t.Context(), id, "")) }
-	if got := must(r.approvals.Show(t.Context(), id)).Obsolete; got != "" {
+	if got := must(r.approvals.Show(t.Context(), id)).Obsolete.String(); got != "" {
 		t.Errorf("decided during the recheck: %q", got)
 	}
 }

@@ -46,7 +46,7 @@ func TestANodeLeavesAloneWhatItDoesNotKnow(t *testing.T) {
 			r.approveFully(a)
 			shown := must(r.approvals.Show(t.Context(), a.ID))
 			expect.Equal(t, "the state after all votes", shown.State, admin.Pending)
-			expect.Contains(t, "what it waits for", shown.WaitsFor, "this node does not know the request")
+			expect.Contains(t, "what it waits for", shown.WaitsFor.String(), "this node does not know the request")
 
 			r.approvals = newer
 			r.run()

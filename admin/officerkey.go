@@ -14,6 +14,7 @@ import (
 	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/internal/certfile"
+	"chancery/internal/phrase"
 	"chancery/internal/safefile"
 	"chancery/internal/safefile/userfile"
 )
@@ -29,7 +30,7 @@ type OfficerKey struct {
 // NewOfficerKey generates a fresh P-256 key.
 func NewOfficerKey(name string) (*OfficerKey, error) {
 	if name == "" || audit.Text(name, 64) != name {
-		return nil, fmt.Errorf("officer name %q: must be 1 to 64 bytes of plain text", name)
+		return nil, phrase.Errorf("officer name %q: must be 1 to 64 bytes of plain text", name)
 	}
 	k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

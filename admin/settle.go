@@ -9,6 +9,7 @@ import (
 
 	"chancery/admin/quorum"
 	"chancery/audit"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -62,7 +63,7 @@ func (b *Approvals) settle(ctx context.Context, rec Record) error {
 		err = b.endProposal(ctx, rec, Pending, Cancelled, nil, outdated)
 	case requesterWithdrawn:
 		err = b.endProposal(ctx, rec, Pending, Cancelled, nil, "the service account that made the request was revoked or stopped")
-	case hasQuorum && b.waitsFor(ctx, Probe, p, rec) != "":
+	case hasQuorum && !b.waitsFor(ctx, Probe, p, rec).IsZero():
 		// With Probe, waitsFor may have logged in to HSMs to check their PINs, so that a wrong one does not waste the grant. The
 		// request keeps its votes, and the sweep of every node tries again until the obstacle is gone.
 	case hasQuorum:
@@ -116,14 +117,18 @@ func whyUnfit(h History, parameters []byte) string {
 }
 
 // waitsFor returns why this node would not carry out a pending proposal now, or "".
-func (b *Approvals) waitsFor(ctx context.Context, effort Effort, p quorum.Proposal, rec Record) string {
+func (b *Approvals) waitsFor(ctx context.Context, effort Effort, p quorum.Proposal, rec Record) phrase.Phrase {
 	if rec.State != Pending {
-		return ""
+		return phrase.Phrase{}
 	}
-	if err := b.obstacle(ctx, effort, p.Action, rec.Parameters); err != nil {
-		return audit.Text(strings.ReplaceAll(err.Error(), "\n", "; "), 1000)
+
+	err := b.obstacle(ctx, effort, p.Action, rec.Parameters)
+	if err == nil {
+		return phrase.Phrase{}
 	}
-	return ""
+
+	oneLine := audit.Text(strings.ReplaceAll(err.Error(), "\n", "; "), 1000)
+	return phrase.OfError(err).IfEqual(oneLine)
 }
 
 func (b *Approvals) obstacle(ctx context.Context, effort Effort, name string, parameters []byte) error {

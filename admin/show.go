@@ -8,6 +8,7 @@ import (
 
 	"chancery/admin/quorum"
 	"chancery/audit"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -21,10 +22,10 @@ type Approval struct {
 	Conditions
 	// Earlier is the user list that decides it, if users were added since it was made. See [quorum.Tenure].
 	Earlier *quorum.UserList
-	// WaitsFor is what a pending proposal lacks on this node besides votes, or "".
-	WaitsFor string
+	// WaitsFor is what a pending proposal lacks on this node besides votes, if anything.
+	WaitsFor phrase.Phrase
 	// Obsolete is why a pending proposal can no longer work, or "". Only [Approvals.Show] sets it.
-	Obsolete string
+	Obsolete phrase.Phrase
 	// Objections are the reasons of rejections, by officer. Only [Approvals.Show] sets them.
 	Objections map[string]string
 }
@@ -108,7 +109,7 @@ func (b *Approvals) Show(ctx context.Context, id string) (*Approval, error) {
 		return nil, err
 	}
 	if rec.State == Pending {
-		a.Obsolete = audit.Text(why.Error(), 1000)
+		a.Obsolete = phrase.OfError(why).IfEqual(audit.Text(why.Error(), 1000))
 	}
 
 	return a, nil

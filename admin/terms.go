@@ -9,6 +9,7 @@ import (
 	"chancery/admin/approvalterms"
 	"chancery/admin/quorum"
 	"chancery/admin/signlimit"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -99,7 +100,7 @@ func (b *Approvals) completeAsk(ctx context.Context, a Ask, parameters []byte) (
 }
 
 // errTermsChanged is why a request can no longer work whose terms were derived from another state of the policies.
-var errTermsChanged = fmt.Errorf("the signing limits that it needs have changed in the meantime: %w", ErrOvertaken)
+var errTermsChanged = phrase.Errorf("the signing limits that it needs have changed in the meantime: %w", ErrOvertaken)
 
 // checkTerms returns errTermsChanged for a pending request that would get other terms if it were made now, or none at all.
 func (b *Approvals) checkTerms(ctx context.Context, action string, rec Record) error {

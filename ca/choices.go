@@ -28,7 +28,7 @@ func ReadNames(texts []string) (names []san.Name, err error) {
 	for _, text := range texts {
 		n, err := san.Typed(text)
 		if r := refusal.As(err); r != nil {
-			return nil, refusal.New(r.Code, "names", "%s", r.Detail)
+			return nil, refusal.New(r.Code, "names", "%s", r.Phrase())
 		}
 		if err != nil {
 			return nil, err

@@ -129,7 +129,7 @@ func (a *Authority) CheckNames(ctx context.Context, profile, issuer string, name
 	if refused.Subject == nil {
 		return nil
 	}
-	return &refusal.Error{Code: refusal.BadName, Detail: refused.Detail, Subject: refused.Subject}
+	return refused.Recast(refusal.BadName, "").About(refused.Subject)
 }
 
 func (a *Authority) checkNames(ctx context.Context, profile, issuer string, names []san.Name) error {

@@ -7,6 +7,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/audit"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/phrase"
 )
 
 // Purpose holds what the handlers and package ops/keys know of the keys of one purpose. None of it decides what a key signs: the worker has
@@ -40,8 +41,8 @@ type Purpose struct {
 	Retire func(key string, inForce []byte, oldest int) (policy.Change, error)
 
 	// These are the sentences that officers are told besides the sentences for every key. IfExported may be nil.
-	IfRotated, IfRetired, IfDestroyed []string
-	IfExported                        func(key string, version int) []string
+	IfRotated, IfRetired, IfDestroyed []phrase.Phrase
+	IfExported                        func(key string, version int) []phrase.Phrase
 }
 
 // ProfileOf returns the profile under which this CA certifies one key, or "".
@@ -63,7 +64,7 @@ type Standing struct {
 func UsualAlgorithms() []string { return []string{"P-256", "P-384", "RSA-3072", "RSA-4096"} }
 
 // PublicKeyChanges is [Purpose.IfRotated] of keys that are trusted by their public key, and not by a certificate.
-const PublicKeyChanges = "Each version has its own public key, which everyone who keeps a copy needs, PKCS#11 agents included"
+var PublicKeyChanges = phrase.Of("Each version has its own public key, which everyone who keeps a copy needs, PKCS#11 agents included")
 
 // Purposes is a table of purposes.
 type Purposes []Purpose

@@ -9,6 +9,7 @@ import (
 	"chancery/admin"
 	"chancery/ca"
 	"chancery/ca/certsearch"
+	"chancery/internal/phrase"
 )
 
 // renewalSearchTime bounds the search for affected certificates, because an officer is waiting for the page.
@@ -18,7 +19,7 @@ const renewalSearchTime = 3 * time.Second
 // refusedName returns what the change refuses in a certificate, or "".
 func (r *Review) StoppedRenewals(
 	ctx context.Context, by admin.Principal, refusedName func(*ca.Certificate) (string, error),
-) (warnings []string, err error) {
+) (warnings []phrase.Phrase, err error) {
 	valid := certsearch.Term{Key: certsearch.ByState, Text: string(certsearch.Good)}
 	query := ca.Query{Limit: 500, Terms: []certsearch.Term{valid}, Within: ca.Readable(by)}
 
@@ -48,13 +49,13 @@ func (r *Review) StoppedRenewals(
 	}
 
 	if len(refused) == 1 {
-		warnings = append(warnings, fmt.Sprintf("1 valid certificate could no longer be renewed: %s", refused[0]))
+		warnings = append(warnings, phrase.Of("1 valid certificate could no longer be renewed: %s", refused[0]))
 	}
 	if len(refused) > 1 {
-		warnings = append(warnings, fmt.Sprintf("%d valid certificates could no longer be renewed: %s", len(refused), Abbreviate(refused)))
+		warnings = append(warnings, phrase.Of("%d valid certificates could no longer be renewed: %s", len(refused), Abbreviate(refused)))
 	}
 	if query.Before != 0 || query.Within != nil {
-		warnings = append(warnings, fmt.Sprintf("only the newest %d valid certificates that you may read were checked", examined))
+		warnings = append(warnings, phrase.Of("only the newest %d valid certificates that you may read were checked", examined))
 	}
 	return warnings, nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/x509"
 	"encoding/json/v2"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -15,6 +14,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/hsmstore"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -29,10 +29,10 @@ type Reviewer struct {
 
 // Warnings are sentences for the officers, who are shown the warnings of all features in the order of these fields.
 type Warnings struct {
-	Data    []string // who can no longer read or write protected data
-	Access  []string // whom the changed policies let in or leave out
-	Routes  []string // requests that go to another issuer
-	Stopped []string // what stops working elsewhere
+	Data    []phrase.Phrase // who can no longer read or write protected data
+	Access  []phrase.Phrase // whom the changed policies let in or leave out
+	Routes  []phrase.Phrase // requests that go to another issuer
+	Stopped []phrase.Phrase // what stops working elsewhere
 }
 
 // Review is a change of policies, with a small view of the CA. Each document has passed the Read of its kind.
@@ -109,7 +109,7 @@ func (r *Review) RouteUnder(set *policy.Set) ca.RouteFinder {
 // CheckRoute returns why a profile that must fit a policy would issue nothing, by an issuer, under a set of policies.
 func (r *Review) CheckRoute(set *policy.Set, name, issuer string, fits func(*certprofile.Profile) error) error {
 	if !HasProfile(set, name) {
-		return fmt.Errorf("there is no profile %q; activate it first, or in the same request", refusal.Clip(name))
+		return phrase.Errorf("there is no profile %q; activate it first, or in the same request", refusal.Clip(name))
 	}
 	profile, err := r.Profile(set, name)
 	if err != nil {
@@ -142,21 +142,21 @@ func OnlyNameListStops(set *policy.Set, check func(*policy.Set) error) bool {
 // WithoutCode returns only the words of a refusal. Its code and field are about a client's request, and would mislead an author.
 func WithoutCode(err error) error {
 	if refused := refusal.As(err); refused != nil {
-		return errors.New(refused.Detail)
+		return phrase.Errorf("%s", refused.Phrase())
 	}
 	return err
 }
 
 // UnusableRoots warns of each root of a provisioner that is not valid now.
-func UnusableRoots(provisioner string, roots []*x509.Certificate, now time.Time) (warnings []string) {
+func UnusableRoots(provisioner string, roots []*x509.Certificate, now time.Time) (warnings []phrase.Phrase) {
 	for _, root := range roots {
 		name := refusal.Clip(root.Subject.String())
 		switch {
 		case now.After(root.NotAfter):
-			warnings = append(warnings, fmt.Sprintf("the root %q of provisioner %s has expired, on %s, and no device is accepted under it",
+			warnings = append(warnings, phrase.Of("the root %q of provisioner %s has expired, on %s, and no device is accepted under it",
 				name, provisioner, root.NotAfter.Format(time.DateOnly)))
 		case now.Before(root.NotBefore):
-			warnings = append(warnings, fmt.Sprintf("the root %q of provisioner %s is not valid yet, and no device is accepted under it "+
+			warnings = append(warnings, phrase.Of("the root %q of provisioner %s is not valid yet, and no device is accepted under it "+
 				"before %s",
 				name, provisioner, root.NotBefore.Format(time.RFC3339)))
 		}

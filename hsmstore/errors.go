@@ -9,6 +9,7 @@ import (
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/record"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -81,6 +82,9 @@ func StateIn(err error) (name string, state KeyState) {
 // InactiveError names the offline HSM that officers must activate first. Nothing was started.
 type InactiveError struct{ HSM string }
 
-func (e *InactiveError) Error() string {
-	return "HSM " + e.HSM + " is offline and inactive; its officers activate it: chancery hsm activate " + e.HSM
+func (e *InactiveError) Error() string { return e.Phrase().String() }
+
+// Phrase returns the text of the error.
+func (e *InactiveError) Phrase() phrase.Phrase {
+	return phrase.Of("HSM %s is offline and inactive; its officers activate it: chancery hsm activate %s", e.HSM, e.HSM)
 }

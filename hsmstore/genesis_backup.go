@@ -10,6 +10,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/statelog"
+	"chancery/internal/phrase"
 )
 
 // TryRecipient checks that a genesis could designate a token as a backup recipient: it logs in with both PINs, and sends throwaway keys
@@ -108,7 +109,7 @@ func (bs *Bootstrap) wrapToRecipients(ctx context.Context, grant *admin.Grant, s
 		}
 		from := bs.cluster.wrappingSource(k)
 		if from == nil {
-			return fmt.Errorf("%w: no HSM that can wrap key %s is up", ErrUnavailable, spec.Name)
+			return phrase.Errorf("%w: no HSM that can wrap key %s is up", ErrUnavailable, spec.Name)
 		}
 
 		object := k.record().Object()

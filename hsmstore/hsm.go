@@ -18,6 +18,7 @@ import (
 	"chancery/hsmstore/journal"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/phrase"
 )
 
 // State is the state of one HSM.
@@ -58,7 +59,7 @@ type HSMStatus struct {
 	JournalSeq  uint64           `json:"journal_seq"`
 	JournalHead [32]byte         `json:"-"`
 
-	Remedy      string         `json:"cure,omitempty"`        // the remedy for an HSM that is down
+	Remedy      phrase.Phrase  `json:"cure,omitzero"`         // the remedy for an HSM that is down
 	Profile     device.Profile `json:"profile,omitzero"`      // as its last worker saw it
 	Replacement string         `json:"replacement,omitempty"` // serial number of the device that stands in for the enrolled one
 	Paused      bool           `json:"-"`                     // it is up, but signs nothing while it generates a key
@@ -318,7 +319,7 @@ func (m *hsm) firstProbe(l *process.Link) error {
 
 	_, err := m.cluster.attempt(m, l, m.probeJob(k), m.cluster.signTimeout)
 	if err != nil {
-		return fmt.Errorf("probing after the start: %w", err)
+		return phrase.Errorf("probing after the start: %w", err)
 	}
 
 	return nil
@@ -363,7 +364,7 @@ func (m *hsm) sendLoad(ctx context.Context, l *process.Link, req protocol.LoadRe
 	if m.serial != "" && m.serial != reply.Status.Serial {
 		return &protocol.Fault{
 			Code: protocol.ExitForeign,
-			Err:  fmt.Errorf("%w: token %s is enrolled, but %s was found", ErrForeign, m.serial, reply.Status.Serial),
+			Err:  phrase.Errorf("%w: token %s is enrolled, but %s was found", ErrForeign, m.serial, reply.Status.Serial),
 		}
 	}
 
@@ -522,7 +523,7 @@ func (m *hsm) noteWrongSignature(l *process.Link) {
 
 	// Only the caller that counts the second wrong signature acts, so concurrent wrong signatures do not record the fence again.
 	if n == 2 {
-		m.setState(Fenced, m.withHintOnMLDSA(fmt.Errorf("%w: %d times; the key or the HSM is damaged", errBadSig, n)))
+		m.setState(Fenced, m.withHintOnMLDSA(phrase.Errorf("%w: %d times; the key or the HSM is damaged", errBadSig, n)))
 		l.FailWith(errBadSig)
 		m.cluster.background(func(ctx context.Context) {
 			_ = m.cluster.recordStanding(ctx, m, StandingFenced, "two signatures did not verify") // it logs a failure

@@ -13,6 +13,7 @@ import (
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/record"
+	"chancery/internal/phrase"
 )
 
 // DestroyReport is the result of destroying a key.
@@ -111,24 +112,24 @@ func (lc *Lifecycle) Destroy(ctx context.Context, grant *admin.Grant, name strin
 // checkDestroy checks the preconditions, before anything is changed.
 func (lc *Lifecycle) checkDestroy(k *Key) error {
 	if k.State() == KeyDestroyed {
-		return fmt.Errorf("%w: key %q is already destroyed", ErrNoKey, k.name)
+		return phrase.Errorf("%w: key %q is already destroyed", ErrNoKey, k.name)
 	}
 	if k.purpose == audit.PurposeProbe {
-		return fmt.Errorf("key %q is the probe key of an HSM; it is removed with the HSM", k.name)
+		return phrase.Errorf("key %q is the probe key of an HSM; it is removed with the HSM", k.name)
 	}
 	if k.purpose == audit.PurposeCheckpoint {
-		return fmt.Errorf("key %q signs the checkpoints of this audit log; it is removed with its HSM", k.name)
+		return phrase.Errorf("key %q signs the checkpoints of this audit log; it is removed with its HSM", k.name)
 	}
 
 	if lc.inUse != nil {
 		if why := lc.inUse(k.name); why != "" {
-			return fmt.Errorf("key %q is in use: %s; stop that use first", k.name, why)
+			return phrase.Errorf("key %q is in use: %s; stop that use first", k.name, phrase.Message(why))
 		}
 	}
 
 	for _, hsm := range k.HSMs() {
 		if m := lc.cluster.hsm(hsm); m != nil && m.worker() == nil {
-			return fmt.Errorf("%w: key %q: HSM %s is %s; every HSM that holds the key must be up, so that no copy stays behind",
+			return phrase.Errorf("%w: key %q: HSM %s is %s; every HSM that holds the key must be up, so that no copy stays behind",
 				ErrUnavailable, k.name, hsm, m.status().State)
 		}
 	}

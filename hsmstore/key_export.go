@@ -10,6 +10,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
+	"chancery/internal/phrase"
 )
 
 // ErrNoWrapper refuses an export because no HSM can wrap the key. Unlike other refusals, this refusal may clear when an HSM is available
@@ -37,15 +38,15 @@ func (lc *Lifecycle) planExport(p admin.ExportParameters) (q protocol.Export, fr
 	mayBeServersOwn := q.Key.Purpose == audit.PurposeSecret && lc.inUse != nil
 	switch {
 	case !k.usable():
-		err = fmt.Errorf("name: key %s is %s; only a usable key can be exported", k.name, k.State())
+		err = phrase.Errorf("name: key %s is %s; only a usable key can be exported", k.name, k.State())
 	case mayBeServersOwn && lc.inUse(k.name) != "":
 		err = fmt.Errorf("name: key %s is the server's own: %s", k.name, lc.inUse(k.name))
 	case lc.signingPath.signingLimits.witnessesOf(k.name) != nil:
 		err = fmt.Errorf("name: key %s has witnesses, and a copy could sign without them; change the policy server/witnessed first", k.name)
 	case lc.cluster.offlineHolder(k) != nil:
-		err = fmt.Errorf("name: key %s is on an offline HSM, which it never leaves", k.name)
+		err = phrase.Errorf("name: key %s is on an offline HSM, which it never leaves", k.name)
 	case protocol.IsCAPurpose(q.Key.Purpose) && k.record().Confined:
-		err = fmt.Errorf("name: key %s was generated for named HSMs, and never leaves them", k.name)
+		err = phrase.Errorf("name: key %s was generated for named HSMs, and never leaves them", k.name)
 	case from == nil || k.adopted != nil:
 		err = fmt.Errorf("name: key %s: %w; adopted keys and those of native HSMs never leave", k.name, ErrNoWrapper)
 	}

@@ -11,6 +11,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
+	"chancery/internal/phrase"
 )
 
 // Repair recreates the copy of a key on one HSM: what the token has under the key's CKA_ID is destroyed, the key is copied from an HSM with
@@ -87,11 +88,11 @@ func (lc *Lifecycle) planRepair(name, hsmName string) (*Key, *hsm, *hsm, error) 
 	case k.State() == KeyDestroyed || k.State() == KeyUnproved:
 		return nil, nil, nil, stateError{name, k.ShownState()}
 	case k.adopted != nil:
-		return nil, nil, nil, fmt.Errorf("key %q was adopted where it is and has no other copy; repair it with the vendor's tools", name)
+		return nil, nil, nil, phrase.Errorf("key %q was adopted where it is and has no other copy; repair it with the vendor's tools", name)
 	case k.purpose == audit.PurposeProbe || ownCheckpointKey:
-		return nil, nil, nil, fmt.Errorf("key %q belongs to a single HSM and has no copy; remove the HSM and add it again", name)
+		return nil, nil, nil, phrase.Errorf("key %q belongs to a single HSM and has no copy; remove the HSM and add it again", name)
 	case m.native():
-		return nil, nil, nil, fmt.Errorf("HSM %s replicates natively; its vendor's tools restore keys there", hsmName)
+		return nil, nil, nil, phrase.Errorf("HSM %s replicates natively; its vendor's tools restore keys there", hsmName)
 	case m.worker() == nil:
 		return nil, nil, nil, fmt.Errorf("%w: HSM %s is %s", ErrUnavailable, hsmName, m.status().State)
 	}
@@ -105,7 +106,7 @@ func (lc *Lifecycle) planRepair(name, hsmName string) (*Key, *hsm, *hsm, error) 
 		}
 	}
 
-	return nil, nil, nil, fmt.Errorf("%w: no other HSM that is up has a good copy of key %q; restore it from a backup",
+	return nil, nil, nil, phrase.Errorf("%w: no other HSM that is up has a good copy of key %q; restore it from a backup",
 		ErrUnavailable, name)
 }
 

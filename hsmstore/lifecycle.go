@@ -10,6 +10,7 @@ import (
 	"chancery/hsmstore/internal/approvalcheck"
 	"chancery/hsmstore/internal/transfer"
 	"chancery/hsmstore/record"
+	"chancery/internal/phrase"
 )
 
 // Lifecycle generates, adopts, copies, disables, repairs and destroys keys.
@@ -64,7 +65,7 @@ func (lc *Lifecycle) Disable(ctx context.Context, name, reason string) error {
 		return err
 	}
 	if isHSMsOwn(k.purpose) {
-		return fmt.Errorf("key %q is for %s: without it nothing else is signed; to stop an HSM, drain it instead", name, k.purpose)
+		return phrase.Errorf("key %q is for %s: without it nothing else is signed; to stop an HSM, drain it instead", name, k.purpose)
 	}
 	return lc.changeState(ctx, k, KeyUsable, KeyDisabled, reason)
 }
@@ -79,7 +80,7 @@ func (lc *Lifecycle) Enable(ctx context.Context, name, reason string) error {
 
 	// A lost version of an encryption key can be enabled, because it stops the other versions while it is disabled.
 	if k.Lost() && k.purpose != audit.PurposeEncryption {
-		return fmt.Errorf("%w: key %q was lost with its HSMs", ErrNoKey, name)
+		return phrase.Errorf("%w: key %q was lost with its HSMs", ErrNoKey, name)
 	}
 	return lc.changeState(ctx, k, KeyDisabled, KeyUsable, reason)
 }
@@ -93,7 +94,7 @@ func (wrongStateError) Unwrap() error { return ErrNoKey }
 func (lc *Lifecycle) changeState(ctx context.Context, k *Key, from, to KeyState, reason string, p ...audit.RowChange) error {
 	old := k.state.Load()
 	if *old != from {
-		return wrongStateError{fmt.Errorf("key %q is %s; only a key that is %s can become %s", k.name, k.ShownState(), from, to)}
+		return wrongStateError{phrase.Errorf("key %q is %s; only a key that is %s can become %s", k.name, k.ShownState(), from, to)}
 	}
 
 	p = append([]audit.RowChange{record.SetKeyState{ID: k.id, From: []KeyState{from}, To: to}}, p...)

@@ -13,6 +13,7 @@ import (
 	"chancery/hsmstore/internal/approvalcheck"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/record"
+	"chancery/internal/phrase"
 )
 
 // Membership adds, drains, fences, admits and removes HSMs while the others keep signing.
@@ -38,7 +39,7 @@ func (ms *Membership) recordActive(ctx context.Context, m *hsm, reason string) e
 	if m.status().State != Fenced {
 		return nil
 	}
-	err := fmt.Errorf("%w: HSM %s has been fenced in the meantime", ErrStanding, m.cfg.Name)
+	err := phrase.Errorf("%w: HSM %s has been fenced in the meantime", ErrStanding, m.cfg.Name)
 	return errors.Join(err, ms.cluster.recordStanding(ctx, m, StandingFenced, "fenced while it was let in"))
 }
 
@@ -98,7 +99,7 @@ func (ms *Membership) checkNotLast(m *hsm) error {
 		}
 
 		if !ms.cluster.anotherCanSign(k, m) {
-			return fmt.Errorf("%w: HSM %s is the only one that can sign with key %s now; bring up or add another HSM first",
+			return phrase.Errorf("%w: HSM %s is the only one that can sign with key %s now; bring up or add another HSM first",
 				ErrStanding, m.cfg.Name, k.name)
 		}
 	}
@@ -115,7 +116,7 @@ func (ms *Membership) Fence(ctx context.Context, name, reason string) error {
 	}
 
 	fence := func() {
-		m.setState(Fenced, fmt.Errorf("fenced: %s", audit.Text(reason, 200)))
+		m.setState(Fenced, phrase.Errorf("fenced: %s", audit.Text(reason, 200)))
 		m.halt()
 		ms.cluster.resizeQueue()
 	}
@@ -178,7 +179,7 @@ func (ms *Membership) Admit(ctx context.Context, name, reason string) error {
 		m.err = err
 		m.live.Store(nil)
 		m.mu.Unlock()
-		return fmt.Errorf("HSM %s is not admitted: %w", name, err)
+		return phrase.Errorf("HSM %s is not admitted: %w", name, err)
 	}
 
 	m.proofsOnly.Store(false)
@@ -202,7 +203,7 @@ func (ms *Membership) proveKeysOn(ctx context.Context, m *hsm) error {
 
 	for _, k := range held {
 		if err := ms.signingPath.proveOn(ctx, nil, k, m); err != nil {
-			return fmt.Errorf("proving key %q: %w", k.name, err)
+			return phrase.Errorf("proving key %q: %w", k.name, err)
 		}
 	}
 

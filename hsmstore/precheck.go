@@ -2,9 +2,9 @@ package hsmstore
 
 import (
 	"errors"
-	"fmt"
 
 	"chancery/audit"
+	"chancery/internal/phrase"
 )
 
 // ignoreUnavailable drops ErrUnavailable, because an HSM that is down now may be back when the officers have decided.
@@ -53,10 +53,10 @@ func (ms *Membership) planRemoval(m *hsm, name string) (held, ends []*Key, err e
 		case !onlyCopy, k.purpose == audit.PurposeProbe:
 		// Another HSM has the key, or it is a probe key, which nothing else needs.
 		case k.purpose != audit.PurposeCheckpoint:
-			return nil, nil, fmt.Errorf("%w: HSM %s holds the only copy of key %s; destroy that key or copy it first",
+			return nil, nil, phrase.Errorf("%w: HSM %s holds the only copy of key %s; destroy that key or copy it first",
 				ErrStanding, name, k.name)
 		case !ms.hasSuccessor(k, m):
-			return nil, nil, fmt.Errorf(
+			return nil, nil, phrase.Errorf(
 				"%w: HSM %s holds the last checkpoint key that entry 0 or a replacement names, %s: without it no manifest of a backup "+
 					"can be verified; to stop using its token, restore into a new audit log", ErrStanding, name, k.name)
 		default:

@@ -177,7 +177,7 @@ func TestGoneTokenStaysDown(t *testing.T) {
 			first := c.status("m1")
 			c.await(t, "m1", func(s hsmstore.HSMStatus) bool { return s.Starts > first.Starts+2 })
 			if st := c.status("m1"); !st.Since.Equal(first.Since) || !errors.Is(st.Err, hsmstore.ErrToken) ||
-				!strings.Contains(st.Remedy, "reconnect the HSM") {
+				!strings.Contains(st.Remedy.String(), "reconnect the HSM") {
 				t.Errorf("since %v: %+v", first.Since, st)
 			}
 

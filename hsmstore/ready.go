@@ -10,6 +10,7 @@ import (
 	"chancery/hsmstore/device"
 	"chancery/hsmstore/internal/pincheck"
 	"chancery/hsmstore/internal/process"
+	"chancery/internal/phrase"
 )
 
 // The Ready methods report what a ceremony lacks now and an operator can supply: a PIN, a token, or an HSM that is up. An approved request
@@ -37,7 +38,7 @@ func (lc *Lifecycle) ReadyToGenerate(ctx context.Context, effort admin.Effort, s
 			return err
 		}
 		if state := m.status().State; state != Up {
-			return fmt.Errorf("HSM %s is %s; all HSMs of a new key must be up", m.cfg.Name, state)
+			return phrase.Errorf("HSM %s is %s; all HSMs of a new key must be up", m.cfg.Name, state)
 		}
 		if err := m.errIfBlocked(ctx); err != nil {
 			return err
@@ -125,7 +126,7 @@ func (lc *Lifecycle) ReadyToExport(ctx context.Context, effort admin.Effort, p a
 	k := lc.keys.lookup(p.Name)
 	usable := k != nil && k.usable()
 	if usable && lc.cluster.wrappingSource(k) == nil {
-		return fmt.Errorf("no HSM that can wrap key %s is up", k.name)
+		return phrase.Errorf("no HSM that can wrap key %s is up", k.name)
 	}
 	_, from, err := lc.planExport(p)
 	if err != nil {
@@ -137,7 +138,7 @@ func (lc *Lifecycle) ReadyToExport(ctx context.Context, effort admin.Effort, p a
 // ReadyToAdopt reports what [Lifecycle.Adopt] lacks.
 func (lc *Lifecycle) ReadyToAdopt(name string) error {
 	if m := lc.cluster.hsm(name); m != nil && m.worker() == nil {
-		return fmt.Errorf("HSM %s is %s; all HSMs of a new key must be up", name, m.status().State)
+		return phrase.Errorf("HSM %s is %s; all HSMs of a new key must be up", name, m.status().State)
 	}
 	return nil
 }
@@ -171,7 +172,7 @@ func (ms *Membership) ReadyToAdd(ctx context.Context, effort admin.Effort, cfg H
 	for _, k := range ms.missingOn(joining) {
 		from := ms.cluster.wrappingSource(k)
 		if from == nil {
-			return fmt.Errorf("no HSM that can wrap key %s is up", k.name)
+			return phrase.Errorf("no HSM that can wrap key %s is up", k.name)
 		}
 		if !slices.Contains(sources, from) {
 			sources = append(sources, from)

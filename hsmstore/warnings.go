@@ -7,6 +7,7 @@ import (
 
 	"chancery/hsmstore/device"
 	"chancery/hsmstore/protocol"
+	"chancery/internal/phrase"
 )
 
 // warnings asks the HSM's worker for the problems that its module reports. An HSM without a worker has none.
@@ -28,7 +29,7 @@ func (m *hsm) errIfBlocked(ctx context.Context) error {
 
 	for _, w := range warnings {
 		if w.Blocking {
-			return fmt.Errorf("HSM %s cannot generate or destroy keys now: %s", m.cfg.Name, w.Text)
+			return phrase.Errorf("HSM %s cannot generate or destroy keys now: %s", m.cfg.Name, w.Text)
 		}
 	}
 	return nil

@@ -3,7 +3,6 @@ package hsmstore
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"chancery/hsmstore/device"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
+	"chancery/internal/phrase"
 )
 
 // Some modules read what is on the token when they are initialized, and never again: tpm2-pkcs11, Yubico's, and nShield's by
@@ -110,7 +110,7 @@ func (cl *cluster) awaitNewWorker(ctx context.Context, m *hsm, old *process.Link
 		select {
 		case <-woken:
 		case <-ctx.Done():
-			return fmt.Errorf("%w: HSM %s did not come up again to read new keys: %w", ErrUnavailable, m.cfg.Name, ctx.Err())
+			return phrase.Errorf("%w: HSM %s did not come up again to read new keys: %w", ErrUnavailable, m.cfg.Name, ctx.Err())
 		}
 	}
 }

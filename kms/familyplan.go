@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"chancery/audit"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 	"chancery/kms/tenant"
 )
@@ -59,10 +60,10 @@ func (ts Tenants) checkNodes(ctx context.Context, harm string) error {
 }
 
 // affected says what a change of policy means for the tenant keys of a family.
-func (ts Tenants) affected(ctx context.Context, now, then *Key) (warnings []string, err error) {
+func (ts Tenants) affected(ctx context.Context, now, then *Key) (warnings []phrase.Phrase, err error) {
 	was, f := now.Policy.Family, then.Policy.Family
 	if f != nil && (was == nil || !slices.Equal(was.Creators, f.Creators) || !slices.Equal(was.Names, f.Names)) {
-		warnings = append(warnings, fmt.Sprintf("without a vote, %s could create up to %d keys named %s, and destroy them after %d days",
+		warnings = append(warnings, phrase.Of("without a vote, %s could create up to %d keys named %s, and destroy them after %d days",
 			strings.Join(f.Creators, ", "), f.Limit(), strings.Join(f.Names, ", "), then.Policy.Wait()))
 	}
 
@@ -73,11 +74,11 @@ func (ts Tenants) affected(ctx context.Context, now, then *Key) (warnings []stri
 
 	records = slices.DeleteFunc(records, func(t tenant.Key) bool { return t.State(ts.service.cfg.Now()) == tenant.Destroyed })
 	if names := objectsBelow(records, now.Oldest(), then.Oldest()); len(names) > 0 {
-		warnings = append(warnings, fmt.Sprintf("PKCS #11 objects such as %s would stop, and cannot move to a later version: %d",
+		warnings = append(warnings, phrase.Of("PKCS #11 objects such as %s would stop, and cannot move to a later version: %d",
 			names[0], len(names)))
 	}
 	if names := objectsBelow(records, 1, math.MaxInt); len(names) > 0 && len(now.Policy.Context) == 0 && len(then.Policy.Context) > 0 {
-		warnings = append(warnings, fmt.Sprintf("PKCS #11 objects such as %s would stop, as they have no context: %d",
+		warnings = append(warnings, phrase.Of("PKCS #11 objects such as %s would stop, as they have no context: %d",
 			names[0], len(names)))
 	}
 
@@ -85,9 +86,9 @@ func (ts Tenants) affected(ctx context.Context, now, then *Key) (warnings []stri
 	switch {
 	case len(records) == 0:
 	case was != nil && f == nil:
-		warnings = append(warnings, fmt.Sprintf("the tenant keys of %s would stop: %d", now.Name, len(records)))
+		warnings = append(warnings, phrase.Of("the tenant keys of %s would stop: %d", now.Name, len(records)))
 	case was == nil && f != nil:
-		warnings = append(warnings, fmt.Sprintf("the tenant keys of %s would work again: %d", now.Name, len(records)))
+		warnings = append(warnings, phrase.Of("the tenant keys of %s would work again: %d", now.Name, len(records)))
 	case was != nil && !maps.EqualFunc(was.Only, f.Only, slices.Equal):
 		known, err := ts.knownRequesters(ctx, now, records)
 		if err != nil {
@@ -123,11 +124,11 @@ func (ts Tenants) knownRequesters(ctx context.Context, family *Key, records []te
 }
 
 // confinements says what known requesters would lose by a change of [Family.Only], and which new patterns match none of them.
-func confinements(was, next *Family, known []string, records []tenant.Key) (warnings []string) {
+func confinements(was, next *Family, known []string, records []tenant.Key) (warnings []phrase.Phrase) {
 	for _, pattern := range slices.Sorted(maps.Keys(next.Only)) {
 		_, inForce := was.Only[pattern]
 		if !inForce && !slices.ContainsFunc(known, Patterns{pattern}.matchRequester) {
-			warnings = append(warnings, fmt.Sprintf(
+			warnings = append(warnings, phrase.Of(
 				"only: %s matches none of the family's recent users; check it, as a requester that is not listed reaches all", pattern))
 		}
 	}
@@ -140,7 +141,7 @@ func confinements(was, next *Family, known []string, records []tenant.Key) (warn
 			}
 		}
 		if lost > 0 {
-			warnings = append(warnings, fmt.Sprintf("tenant keys that %s could no longer use: %d", requester, lost))
+			warnings = append(warnings, phrase.Of("tenant keys that %s could no longer use: %d", requester, lost))
 		}
 	}
 

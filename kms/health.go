@@ -9,6 +9,7 @@ import (
 	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 	"chancery/internal/event"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 	"chancery/kms/tenant"
 )
@@ -173,8 +174,8 @@ func (k KeyHealth) states(now *healthcheck.Present) (s versionStates) {
 // stopped returns the finding about a key that does not encrypt because of the state of its versions, if there is one.
 func (k KeyHealth) stopped(now *healthcheck.Present, s versionStates) (healthcheck.Finding, bool) {
 	f := healthcheck.Finding{Kind: healthcheck.KeyStopped, Severity: healthcheck.Broken, Subject: k.Name, Public: healthcheck.SomeKey}
-	neither := func(why string) string {
-		return healthcheck.Say("Programs can neither encrypt nor decrypt with %s: %s", k.Name, why)
+	neither := func(why phrase.Phrase) phrase.Phrase {
+		return phrase.Of("Programs can neither encrypt nor decrypt with %s: %s", k.Name, why)
 	}
 
 	switch {
@@ -188,10 +189,10 @@ func (k KeyHealth) stopped(now *healthcheck.Present, s versionStates) (healthche
 		f.Text = neither(now.KeyObstacle(s.lost[0]).Why)
 		f.Remedy = k.newVersionRemedy(now)
 	case len(k.Versions) == 0:
-		f.Text = neither(healthcheck.Say("its policy retires every version"))
-		f.Remedy = healthcheck.Say("Correct the policy: %s", "chancery apply -f DIR")
+		f.Text = neither(phrase.Of("its policy retires every version"))
+		f.Remedy = phrase.Of("Correct the policy: %s", "chancery apply -f DIR")
 	case len(s.lost) > 0 && !k.Encrypts:
-		f.Text = healthcheck.Say("Programs cannot encrypt with %s: %s", k.Name, now.KeyObstacle(s.lost[len(s.lost)-1]).Why)
+		f.Text = phrase.Of("Programs cannot encrypt with %s: %s", k.Name, now.KeyObstacle(s.lost[len(s.lost)-1]).Why)
 		f.Remedy = k.newVersionRemedy(now)
 	default:
 		return healthcheck.Finding{}, false
@@ -200,12 +201,12 @@ func (k KeyHealth) stopped(now *healthcheck.Present, s versionStates) (healthche
 }
 
 // newVersionRemedy returns the next step towards a new version that encrypts.
-func (k KeyHealth) newVersionRemedy(now *healthcheck.Present) string {
+func (k KeyHealth) newVersionRemedy(now *healthcheck.Present) phrase.Phrase {
 	switch {
 	case k.Waiting == "":
-		return "chancery key rotate " + k.Name
+		return phrase.Literal("chancery key rotate " + k.Name)
 	case now.LeftOut[k.Waiting] != "":
-		return healthcheck.Say(
+		return phrase.Of(
 			"No manifest can have %s. Back it up with the vendor's tools, and set vendor_backup: true in its encryption policy: %s",
 			k.Waiting, "chancery apply -f DIR")
 	}
@@ -219,9 +220,9 @@ func (k KeyHealth) addWaiting(v *healthcheck.Verdict, now *healthcheck.Present) 
 	}
 
 	f := healthcheck.Finding{Kind: KeyNeedsBackup, Severity: healthcheck.Warning, Subject: k.Name, Remedy: k.newVersionRemedy(now)}
-	f.Text = healthcheck.Say("Programs cannot encrypt with %s until a backup manifest has it", k.Name)
+	f.Text = phrase.Of("Programs cannot encrypt with %s until a backup manifest has it", k.Name)
 	if k.Encrypts {
-		f.Text = healthcheck.Say("An older version of %s encrypts until a backup manifest has %s", k.Name, k.Waiting)
+		f.Text = phrase.Of("An older version of %s encrypts until a backup manifest has %s", k.Name, k.Waiting)
 	}
 	v.Add(f)
 }
@@ -230,6 +231,6 @@ func lostVersion(now *healthcheck.Present, name string) healthcheck.Finding {
 	o := now.KeyObstacle(name)
 	return healthcheck.Finding{
 		Kind: healthcheck.KeyStopped, Severity: healthcheck.Warning, Subject: name, Remedy: o.Remedy,
-		Text: healthcheck.Say("Requests that need %s are refused: %s", name, o.Why),
+		Text: phrase.Of("Requests that need %s are refused: %s", name, o.Why),
 	}
 }

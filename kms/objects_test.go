@@ -10,6 +10,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/api/rbac"
 	"chancery/internal/p11object"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/kms/blob"
@@ -235,7 +236,7 @@ func TestRetiringAVersionWarnsOfItsObjects(t *testing.T) {
 	change := policy.Change{Kind: kms.PolicyKind, Name: "customers", Document: []byte(retiring)}
 	warnings, err := f.Warnings(t.Context(), cryptoOfficer.Principal, change)
 	f.succeeds(err)
-	expect.Contains(t, "the change: its warnings", strings.Join(warnings, "\n"), "objects such as customers/a would stop")
+	expect.Contains(t, "the change: its warnings", strings.Join(phrase.Strings(warnings), "\n"), "objects such as customers/a would stop")
 	f.succeeds(errOf(f.Tenants.Enable(t.Context(), maker, key, "", false)))
 
 	f.compute(user, cbc(key))
@@ -253,7 +254,7 @@ func TestAPolicyThatStopsObjectsSaysSo(t *testing.T) {
 	change := policy.Change{Kind: kms.PolicyKind, Name: "customers", Document: []byte(withContext)}
 	warnings, err := f.Warnings(t.Context(), cryptoOfficer.Principal, change)
 	f.succeeds(err)
-	expect.Contains(t, "the change: its warnings", strings.Join(warnings, "\n"), "PKCS #11 objects such as customers/a")
+	expect.Contains(t, "the change: its warnings", strings.Join(phrase.Strings(warnings), "\n"), "PKCS #11 objects such as customers/a")
 
 	for _, x := range []struct {
 		policy string

@@ -2,7 +2,6 @@ package kms
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/api/rbac"
 	"chancery/audit"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 	"chancery/kms/blob"
 )
@@ -62,7 +62,7 @@ func (s *Service) CheckChange(ctx context.Context, change policy.Change) error {
 		return err
 	}
 	if then.Policy.OldestVersion > current.Number {
-		return fmt.Errorf("oldest_version %d would stop key %s, because that version does not encrypt yet; "+
+		return phrase.Errorf("oldest_version %d would stop key %s, because that version does not encrypt yet; "+
 			"rotate and back up the key first, or stop it with chancery key disable", then.Policy.OldestVersion, then.Name)
 	}
 
@@ -70,7 +70,7 @@ func (s *Service) CheckChange(ctx context.Context, change policy.Change) error {
 }
 
 // Warnings says in words whom a change of an encryption policy or key store affects, as far as the principal may read the keys.
-func (s *Service) Warnings(ctx context.Context, p admin.Principal, change policy.Change) ([]string, error) {
+func (s *Service) Warnings(ctx context.Context, p admin.Principal, change policy.Change) ([]phrase.Phrase, error) {
 	if change.Kind == StoreKind && change.Document != nil {
 		return s.storeWarnings(ctx, p, change)
 	}
@@ -83,12 +83,12 @@ func (s *Service) Warnings(ctx context.Context, p admin.Principal, change policy
 		return nil, err
 	}
 	if len(now.versions) == 0 && change.Document != nil {
-		return []string{noSuchKey(change.Name)}, nil
+		return []phrase.Phrase{noSuchKey(change.Name)}, nil
 	}
 
-	var warnings []string
+	var warnings []phrase.Phrase
 	if then.Enabled() && !now.Enabled() {
-		warnings = append(warnings, fmt.Sprintf("key %s is disabled now, and would work again", now.Name))
+		warnings = append(warnings, phrase.Of("key %s is disabled now, and would work again", now.Name))
 	}
 
 	stopped, err := s.lostBackup(ctx, now, then)
@@ -115,7 +115,7 @@ func (s *Service) Warnings(ctx context.Context, p admin.Principal, change policy
 }
 
 // lostBackup warns of a key that encrypts only because of a vendor_backup that the change drops.
-func (s *Service) lostBackup(ctx context.Context, now, then *Key) ([]string, error) {
+func (s *Service) lostBackup(ctx context.Context, now, then *Key) ([]phrase.Phrase, error) {
 	if now.Purpose != audit.PurposeEncryption || !now.Policy.VendorBackup || then.Policy.VendorBackup {
 		return nil, nil
 	}
@@ -123,25 +123,26 @@ func (s *Service) lostBackup(ctx context.Context, now, then *Key) ([]string, err
 	if !refusal.Is(err, refusal.WrongState) {
 		return nil, err
 	}
-	return []string{fmt.Sprintf("key %s would stop encrypting: no backup manifest has it, and the new policy lacks vendor_backup: true",
+	return []phrase.Phrase{phrase.Of(
+		"key %s would stop encrypting: no backup manifest has it, and the new policy lacks vendor_backup: true",
 		now.Name)}, nil
 }
 
 // revivedVersions names the versions that a lower oldest_version would bring back.
-func revivedVersions(now, then *Key) (warnings []string) {
+func revivedVersions(now, then *Key) (warnings []phrase.Phrase) {
 	for _, v := range now.Versions() {
 		if now.retired(v) && !then.retired(v) {
-			warnings = append(warnings, fmt.Sprintf("version %d of key %s is retired now, and would decrypt again", v.Number, now.Name))
+			warnings = append(warnings, phrase.Of("version %d of key %s is retired now, and would decrypt again", v.Number, now.Name))
 		}
 	}
 	return warnings
 }
 
-func noSuchKey(name string) string {
-	return fmt.Sprintf("there is no key %s yet; check the name", name)
+func noSuchKey(name string) phrase.Phrase {
+	return phrase.Of("there is no key %s yet; check the name", name)
 }
 
-func (s *Service) storeWarnings(ctx context.Context, p admin.Principal, change policy.Change) (warnings []string, err error) {
+func (s *Service) storeWarnings(ctx context.Context, p admin.Principal, change policy.Change) (warnings []phrase.Phrase, err error) {
 	store, err := ReadStore(change.Name, change.Document)
 	if err != nil {
 		return nil, err
@@ -180,7 +181,7 @@ func (p Policy) Lists(requester, action string, dev bool) bool {
 }
 
 // refusedUsers names the requesters that have used a key and would be refused, and the contexts that would be demanded of all.
-func (s *Service) refusedUsers(ctx context.Context, now, then *Key) (warnings []string, err error) {
+func (s *Service) refusedUsers(ctx context.Context, now, then *Key) (warnings []phrase.Phrase, err error) {
 	used := false
 	refused := map[string]Usage{}
 	for _, v := range now.Versions() {
@@ -199,14 +200,14 @@ func (s *Service) refusedUsers(ctx context.Context, now, then *Key) (warnings []
 
 	for _, requester := range slices.Sorted(maps.Keys(refused)) {
 		u := refused[requester]
-		warnings = append(warnings, fmt.Sprintf("%s would be refused; it has used key %s in that way %d times, last at %s",
+		warnings = append(warnings, phrase.Of("%s would be refused; it has used key %s in that way %d times, last at %s",
 			requester, now.Name, u.Count, u.Last.UTC().Format(time.RFC3339)))
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(then.Policy.Context)) {
 		before, demanded := now.Policy.Context[name]
 		if used && (!demanded || !then.Policy.Context[name].covers(before)) {
-			warnings = append(warnings, fmt.Sprintf(
+			warnings = append(warnings, phrase.Of(
 				"key %s is in use, and what was encrypted without an allowed value for the context %q "+
 					"would no longer decrypt", now.Name, name))
 		}
@@ -229,7 +230,7 @@ func (ps Patterns) covers(others Patterns) bool {
 }
 
 // retiredVersions says what still depends on the versions that would be retired. It reads one page of each.
-func (s *Service) retiredVersions(ctx context.Context, p admin.Principal, now, then *Key) (warnings []string, err error) {
+func (s *Service) retiredVersions(ctx context.Context, p admin.Principal, now, then *Key) (warnings []phrase.Phrase, err error) {
 	for _, v := range now.Versions() {
 		if now.retired(v) || !then.retired(v) || now.Purpose != audit.PurposeEncryption {
 			continue
@@ -242,11 +243,11 @@ func (s *Service) retiredVersions(ctx context.Context, p admin.Principal, now, t
 
 		switch {
 		case page.Before > 0 || !page.UnknownBefore.IsZero():
-			warnings = append(warnings, fmt.Sprintf(
+			warnings = append(warnings, phrase.Of(
 				"version %d of key %s would no longer decrypt; ciphertexts that were not re-encrypted: %d, and perhaps more",
 				v.Number, now.Name, len(page.Events)))
 		case len(page.Events) > 0:
-			warnings = append(warnings, fmt.Sprintf(
+			warnings = append(warnings, phrase.Of(
 				"version %d of key %s would no longer decrypt; ciphertexts that were not re-encrypted: %d",
 				v.Number, now.Name, len(page.Events)))
 		}

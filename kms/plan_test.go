@@ -7,6 +7,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/api/rbac"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/test/kit/expect"
@@ -55,7 +56,7 @@ func TestWarningsNameWhoIsAffected(t *testing.T) {
 		{change(kms.StoreKind, "aws", `{"keys": ["orders", "ordrs"], "machines": ["aws-1"]}`), "there is no key ordrs"},
 	} {
 		got := must(f.Warnings(ctx, administrator.Principal, c.change))
-		if len(got) > 1 || (len(got) == 0) != (c.says == "") || !strings.Contains(strings.Join(got, ""), c.says) {
+		if len(got) > 1 || (len(got) == 0) != (c.says == "") || !strings.Contains(strings.Join(phrase.Strings(got), ""), c.says) {
 			t.Errorf("%s: %q; want %q", c.change.Document, got, c.says)
 		}
 		if got := must(f.Warnings(ctx, shop.Principal, c.change)); len(got) > 0 {
@@ -76,7 +77,7 @@ func TestDroppingTheOnlyBackupWarns(t *testing.T) {
 	f := withOrders(t, `{"vendor_backup": true}`)
 	for document, warns := range map[string]bool{`{"wait_days": 14}`: true, `{"wait_days": 14, "vendor_backup": true}`: false} {
 		got := must(f.Warnings(t.Context(), administrator.Principal, change(kms.PolicyKind, "orders", document)))
-		if strings.Contains(strings.Join(got, ""), "key orders would stop encrypting") != warns {
+		if strings.Contains(strings.Join(phrase.Strings(got), ""), "key orders would stop encrypting") != warns {
 			t.Errorf("Warnings for %s = %q, want one that the key would stop encrypting: %t", document, got, warns)
 		}
 	}

@@ -70,7 +70,7 @@ func (s *Service) checkPolicies(ctx context.Context, r *feature.Review) error {
 }
 
 func (s *Service) warnOfPolicies(ctx context.Context, r *feature.Review, by admin.Principal) (feature.Warnings, error) {
-	var all []string
+	var all []phrase.Phrase
 	for _, c := range r.Changes {
 		warnings, err := s.Warnings(ctx, by, c)
 		if err != nil {

@@ -9,8 +9,10 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/versions"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 	"chancery/kms"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/kmstest"
 )
 
@@ -36,13 +38,11 @@ func TestTheNameOfAKeySwitchesAllItsVersions(t *testing.T) {
 	}
 	want(t, "destroying before the waiting time ends", refusal.WrongState, f.CheckDestroy(ctx, "orders.v3"))
 	retire := change(kms.PolicyKind, "orders", `{"vendor_backup": true, "oldest_version": 3}`)
-	if got := strings.Join(must(f.Warnings(ctx, administrator.Principal, retire)), ""); !strings.Contains(got, "would work again") {
-		t.Errorf("retiring the disabled version: %q", got)
-	}
+	expect.Contains(t, "the warnings", strings.Join(phrase.Strings(must(f.Warnings(ctx, administrator.Principal, retire))), ""),
+		"would work again")
 	revive := change(kms.PolicyKind, "orders", `{"vendor_backup": true}`)
-	if got := strings.Join(must(f.Warnings(ctx, administrator.Principal, revive)), ""); !strings.Contains(got, "would decrypt again") {
-		t.Errorf("lowering oldest_version: %q", got)
-	}
+	expect.Contains(t, "the warnings", strings.Join(phrase.Strings(must(f.Warnings(ctx, administrator.Principal, revive))), ""),
+		"would decrypt again")
 
 	want(t, "disabling another version", "", keys.Disable(ctx, "orders.v3", "a leak"))
 	want(t, "enabling", "", keys.Enable(ctx, "orders", "false alarm"))

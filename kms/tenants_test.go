@@ -357,7 +357,7 @@ func TestTheWarningOfOnlyCountsWhatRealRequestersLose(t *testing.T) {
 	} {
 		document := strings.Replace(fmt.Sprintf(familyPolicy, ""), `"only": {`, `"only": {`+only+`, `, 1)
 		got := must(f.Warnings(t.Context(), cryptoOfficer.Principal, change(kms.PolicyKind, "customers", document)))
-		if len(got) != 1 || !strings.HasPrefix(got[0], want) {
+		if len(got) != 1 || !strings.HasPrefix(got[0].String(), want) {
 			t.Errorf("only %s: got the warnings %q, want %q", only, got, want)
 		}
 	}

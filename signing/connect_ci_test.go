@@ -8,6 +8,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/feature"
 	"chancery/feature/connect"
+	"chancery/internal/phrase"
 	"chancery/test/kit/expect"
 )
 
@@ -82,6 +83,6 @@ func TestLoginThatAKeyShutsOutIsNamed(t *testing.T) {
 	} {
 		change := policy.Change{Kind: PolicyKind, Name: "release", Document: []byte(`{"requesters": ` + requesters + `}`)}
 		w, _ := warnOfPolicies(t.Context(), feature.NewReview(policy.NewSet(login), change), admin.Principal{})
-		expect.Equal(t, "warnings for "+requesters, strings.Join(w.Access, "\n"), want)
+		expect.Equal(t, "warnings for "+requesters, strings.Join(phrase.Strings(w.Access), "\n"), want)
 	}
 }

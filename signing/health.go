@@ -16,6 +16,7 @@ import (
 	"chancery/hsmstore/batching"
 	"chancery/hsmstore/versions"
 	"chancery/internal/event"
+	"chancery/internal/phrase"
 )
 
 // The kinds of findings about what keeps a key from signing.
@@ -138,8 +139,8 @@ func (h health) lacksApprovers(ctx context.Context, panel *quorum.Panel) (bool, 
 // CA are issued and renewed when they are needed, so their expiry is a finding only while that would fail.
 func (f HealthFacts) Evaluate(now *healthcheck.Present) (v healthcheck.Verdict) {
 	fromAnotherCA := &healthcheck.Obstacle{
-		Why:    healthcheck.Say("it comes from another CA"),
-		Remedy: healthcheck.Say("Put a new certificate into the signing policy of the key: %s", "chancery apply -f DIR"),
+		Why:    phrase.Of("it comes from another CA"),
+		Remedy: phrase.Of("Put a new certificate into the signing policy of the key: %s", "chancery apply -f DIR"),
 	}
 	renewals := map[string]*healthcheck.Obstacle{} // by profile
 	stamps := false
@@ -155,8 +156,8 @@ func (f HealthFacts) Evaluate(now *healthcheck.Present) (v healthcheck.Verdict) 
 		if f.Blocked[k.Name] {
 			v.Add(healthcheck.Finding{
 				Kind: KeyCertificate, Severity: healthcheck.Broken, Subject: k.Name, Public: healthcheck.SomeKey,
-				Text:   healthcheck.Say("The key %s signs nothing, because it is blocked as compromised", k.Name),
-				Remedy: healthcheck.Say("Rotate or disable it: %s", "chancery key rotate NAME"),
+				Text:   phrase.Of("The key %s signs nothing, because it is blocked as compromised", k.Name),
+				Remedy: phrase.Of("Rotate or disable it: %s", "chancery key rotate NAME"),
 			})
 			continue
 		}
@@ -164,8 +165,8 @@ func (f HealthFacts) Evaluate(now *healthcheck.Present) (v healthcheck.Verdict) 
 		if slices.Contains(f.Unapprovable, k.Name) {
 			v.Add(healthcheck.Finding{
 				Kind: NoApprovers, Severity: healthcheck.Broken, Subject: k.Name, Public: healthcheck.SomeKey,
-				Text:   healthcheck.Say("The key %s signs nothing, because too few of its approvers are left", k.Name),
-				Remedy: healthcheck.Say("Name other approvers in the signing policy of the key: %s", "chancery apply -f DIR"),
+				Text:   phrase.Of("The key %s signs nothing, because too few of its approvers are left", k.Name),
+				Remedy: phrase.Of("Name other approvers in the signing policy of the key: %s", "chancery apply -f DIR"),
 			})
 		}
 
@@ -188,8 +189,8 @@ func (f HealthFacts) Evaluate(now *healthcheck.Present) (v healthcheck.Verdict) 
 	if stamps && now.Unsynchronized {
 		v.Add(healthcheck.Finding{
 			Kind: NoTimestamps, Severity: healthcheck.Broken, Subject: "timestamps",
-			Text:   healthcheck.Say("No timestamps are issued while no time service sets the clock"),
-			Remedy: "timedatectl set-ntp true",
+			Text:   phrase.Of("No timestamps are issued while no time service sets the clock"),
+			Remedy: phrase.Literal("timedatectl set-ntp true"),
 			Public: "no timestamps are issued",
 		})
 	}
@@ -215,11 +216,11 @@ func evaluateCertificate(
 
 	f := healthcheck.Finding{Kind: KeyCertificate, Severity: healthcheck.Warning, Subject: k.Name, Remedy: renewal.Remedy, Ends: ends}
 	f.Err = renewal.Err
-	f.Text = healthcheck.Say("The key %s signs nothing without a certificate, and gets none: %s", k.Name, renewal.Why)
+	f.Text = phrase.Of("The key %s signs nothing without a certificate, and gets none: %s", k.Name, renewal.Why)
 	switch {
 	case ends.IsZero(): // the key has never been used
 	case valid:
-		f.Text = healthcheck.Say("The key %s signs nothing from %s, because its certificate cannot be renewed: %s",
+		f.Text = phrase.Of("The key %s signs nothing from %s, because its certificate cannot be renewed: %s",
 			k.Name, healthcheck.Date(ends), renewal.Why)
 		f.Public = "the certificate of a signing key expires within 30 days"
 	default:

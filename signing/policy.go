@@ -21,6 +21,7 @@ import (
 	"chancery/formats/registry"
 	"chancery/internal/certfile"
 	"chancery/internal/jsondoc"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -104,13 +105,13 @@ func ReadPolicy(text []byte) (*Policy, error) {
 
 	for _, f := range p.Formats {
 		if !slices.Contains(Formats(), f) {
-			return nil, fmt.Errorf("formats: %q is unknown; allowed: %s", audit.Text(f, 64), strings.Join(Formats(), ", "))
+			return nil, phrase.Errorf("formats: %q is unknown; allowed: %s", audit.Text(f, 64), strings.Join(Formats(), ", "))
 		}
 	}
 
 	for _, h := range p.Hashes {
 		if formats.Hashes[h] == 0 {
-			return nil, fmt.Errorf("hashes: %q is unknown; allowed: sha256, sha384, sha512", audit.Text(h, 64))
+			return nil, phrase.Errorf("hashes: %q is unknown; allowed: sha256, sha384, sha512", audit.Text(h, 64))
 		}
 	}
 
@@ -202,7 +203,7 @@ func (h *Hours) check() error {
 
 	for _, d := range h.Days {
 		if !slices.Contains(weekdays, d) {
-			return fmt.Errorf("hours: %q is not a day; write mon, tue, wed, thu, fri, sat, sun", audit.Text(d, 16))
+			return phrase.Errorf("hours: %q is not a day; write mon, tue, wed, thu, fri, sat, sun", audit.Text(d, 16))
 		}
 	}
 
@@ -235,7 +236,7 @@ func (p *Policy) chain() (chain []*x509.Certificate, err error) {
 			return nil, fmt.Errorf("certificates: %w", err)
 		}
 		if len(chain) > 0 && !bytes.Equal(chain[len(chain)-1].RawIssuer, c.RawSubject) {
-			return nil, fmt.Errorf("certificates: %s is not issued by %s, which follows it", chain[len(chain)-1].Subject, c.Subject)
+			return nil, phrase.Errorf("certificates: %s is not issued by %s, which follows it", chain[len(chain)-1].Subject, c.Subject)
 		}
 		chain = append(chain, c)
 	}

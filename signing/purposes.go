@@ -3,21 +3,23 @@ package signing
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"chancery/admin/policy"
 	"chancery/audit"
 	"chancery/feature"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/phrase"
 )
 
 // purposes declares the keys that sign files, digests and timestamps.
 func purposes() []feature.Purpose {
-	signsAnything := func(key string, _ int) []string {
-		return []string{fmt.Sprintf("The recipient can sign anything with key %s", key)}
+	signsAnything := func(key string, _ int) []phrase.Phrase {
+		return []phrase.Phrase{phrase.Of("The recipient can sign anything with key %s", key)}
 	}
-	certificatesEnd := []string{"Its certificates for signing are revoked, so only signatures with a timestamp stay valid"}
+	certificatesEnd := []phrase.Phrase{
+		phrase.Of("Its certificates for signing are revoked, so only signatures with a timestamp stay valid"),
+	}
 	usual := feature.UsualAlgorithms()
 	forDigests := []string{"P-521", "RSA-2048", "RSA-PSS-2048", "RSA-PSS-3072", "RSA-PSS-4096", keyalg.Ed25519}
 
@@ -29,28 +31,30 @@ func purposes() []feature.Purpose {
 		},
 		{
 			ID: audit.PurposeCode, Listed: 2, InForm: 2, Algorithms: usual, RevokedWithKey: true,
-			IfRotated:   []string{"If it signs an Android app, devices will refuse that app's updates"},
+			IfRotated:   []phrase.Phrase{phrase.Of("If it signs an Android app, devices will refuse that app's updates")},
 			IfDestroyed: certificatesEnd,
 			IfExported:  signsAnything,
 		},
 		{
 			ID: audit.PurposeOpenPGP, Listed: 3, InForm: 4, Algorithms: usual,
-			IfRotated:  []string{feature.PublicKeyChanges},
-			IfRetired:  []string{"People who import the OpenPGP key from then on cannot verify what those versions signed"},
+			IfRotated: []phrase.Phrase{feature.PublicKeyChanges},
+			IfRetired: []phrase.Phrase{
+				phrase.Of("People who import the OpenPGP key from then on cannot verify what those versions signed"),
+			},
 			IfExported: signsAnything,
 		},
 		{
 			ID: audit.PurposeDigest, Listed: 4, InForm: 5,
 			Algorithms:  slices.Concat(usual, forDigests),
-			IfRotated:   []string{feature.PublicKeyChanges},
+			IfRotated:   []phrase.Phrase{feature.PublicKeyChanges},
 			IfDestroyed: certificatesEnd,
 			IfExported:  signsAnything,
 		},
 		{
 			// Its certificate outlives the key, or verifiers would reject every timestamp that it made.
 			ID: audit.PurposeTimestamp, Listed: 6, InForm: 10, Algorithms: usual,
-			IfExported: func(key string, _ int) []string {
-				return []string{fmt.Sprintf("The recipient can sign timestamps for any time with key %s", key)}
+			IfExported: func(key string, _ int) []phrase.Phrase {
+				return []phrase.Phrase{phrase.Of("The recipient can sign timestamps for any time with key %s", key)}
 			},
 		},
 	}
@@ -67,7 +71,7 @@ func purposes() []feature.Purpose {
 // checkOwnCertificate refuses a new version of a key whose policy supplies its certificate.
 func checkOwnCertificate(inForce *policy.Set, key string) error {
 	if d, _ := inForce.Find(PolicyKind, key); !SuppliedUntil(d.JSON).IsZero() {
-		return fmt.Errorf("the certificate of key %s comes from another CA, and would not fit a new version; generate another key, "+
+		return phrase.Errorf("the certificate of key %s comes from another CA, and would not fit a new version; generate another key, "+
 			"and have that CA certify it", key)
 	}
 	return nil

@@ -143,7 +143,7 @@ func (s *Signer) checkFile(ctx context.Context, key *KeyView, o Order, f release
 		o.Statement = statement
 		_, err := s.plan(ctx, o)
 		if refused := refusal.As(err); refused != nil {
-			return refusal.New(refused.Code, "/files", "%s: %s", audit.Text(f.Name, 200), refused.Detail)
+			return refusal.New(refused.Code, "/files", "%s: %s", audit.Text(f.Name, 200), refused.Phrase())
 		}
 		if err != nil {
 			return err

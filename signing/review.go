@@ -21,6 +21,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/versions"
+	"chancery/internal/phrase"
 )
 
 // policyIn returns the policy of a key. A policy that is missing, or that a newer version wrote, is returned as empty.
@@ -85,10 +86,10 @@ func checkProfiles(r *feature.Review, current func(key string) (hsmstore.KeyInfo
 			signsFiles := p.Purpose == audit.PurposeCode || p.Purpose == audit.PurposeDocument
 			switch {
 			case !p.For(certprofile.ClusterKeys) || !signsFiles || keyExists && p.Purpose != key.Purpose:
-				return fmt.Errorf("profile %s needs cluster-keys in certifies, and the key's purpose, code or document, as key_purpose",
+				return phrase.Errorf("profile %s needs cluster-keys in certifies, and the key's purpose, code or document, as key_purpose",
 					p.Name)
 			case p.Purpose == audit.PurposeCode && !slices.Contains(p.EKU, x509.ExtKeyUsageCodeSigning):
-				return fmt.Errorf("profile %s needs codeSigning in ext_key_usage", p.Name)
+				return phrase.Errorf("profile %s needs codeSigning in ext_key_usage", p.Name)
 			case keyExists:
 				return feature.WithoutCode(p.CheckAlgorithm(p.Name, key.Algorithm))
 			}
@@ -96,14 +97,14 @@ func checkProfiles(r *feature.Review, current func(key string) (hsmstore.KeyInfo
 		}
 
 		if err := r.CheckRoute(r.After, named.profile, "", certifiesKey); err != nil {
-			return fmt.Errorf("key %s would get no certificate: %w", named.key, err)
+			return phrase.Errorf("key %s would get no certificate: %w", named.key, err)
 		}
 	}
 	return nil
 }
 
 // warnOfProfiles tells the officers which certificates they approve, because a key gets its own without a request.
-func warnOfProfiles(r *feature.Review) (warnings []string) {
+func warnOfProfiles(r *feature.Review) (warnings []phrase.Phrase) {
 	for _, named := range affectedProfiles(r) {
 		if named.profile == policyIn(r.Before, named.key).Profile {
 			continue // its certificate stays until it is due
@@ -122,7 +123,7 @@ func warnOfProfiles(r *feature.Review) (warnings []string) {
 		if route.Ends.Before(ends) {
 			ends = route.Ends
 		}
-		warnings = append(warnings, fmt.Sprintf("key %s will get a new certificate from %s, valid until %s, without a further approval",
+		warnings = append(warnings, phrase.Of("key %s will get a new certificate from %s, valid until %s, without a further approval",
 			named.key, route.Issuer, ends.UTC().Format(time.DateOnly)))
 	}
 	return warnings
@@ -160,7 +161,7 @@ func (s *Signer) checkStamps(r *feature.Review) error {
 		newlyDemands := c.Kind == PolicyKind && policyIn(r.After, c.Name).needsOwnStamps() && !policyIn(r.Before, c.Name).needsOwnStamps()
 		key, _ := r.Key(c.Name)
 		if newlyDemands && !s.hasStampKey(keyalg.IsMLDSA(key.Algorithm)) {
-			return fmt.Errorf("key %s would sign nothing, because stamp is always and no key makes timestamps; set stamp_url, "+
+			return phrase.Errorf("key %s would sign nothing, because stamp is always and no key makes timestamps; set stamp_url, "+
 				"or first run chancery key create tsa --purpose timestamp --algorithm P-256", c.Name)
 		}
 	}
@@ -169,9 +170,9 @@ func (s *Signer) checkStamps(r *feature.Review) error {
 
 // warnOfPolicies names the roles of logins that are given a key whose policy would refuse them, and the certificates that keys will get.
 func warnOfPolicies(_ context.Context, r *feature.Review, _ admin.Principal) (w feature.Warnings, _ error) {
-	before := shutOutLogins(r.Before)
+	before := phrase.Strings(shutOutLogins(r.Before))
 	for _, warning := range shutOutLogins(r.After) {
-		if !slices.Contains(before, warning) {
+		if !slices.Contains(before, warning.String()) {
 			w.Access = append(w.Access, warning)
 		}
 	}
@@ -180,13 +181,13 @@ func warnOfPolicies(_ context.Context, r *feature.Review, _ admin.Principal) (w 
 	return w, nil
 }
 
-func shutOutLogins(set *policy.Set) (warnings []string) {
+func shutOutLogins(set *policy.Set) (warnings []phrase.Phrase) {
 	for _, l := range workload.LoginsOf(set) {
 		for _, role := range slices.Sorted(maps.Keys(l.Roles)) {
 			for _, a := range l.Roles[role].Assignments() {
 				jobs := JobsOf(l.Name, role)
 				if a.Role == rbac.Signer && a.Key != "" && !policyIn(set, a.Key).AdmitsSome(jobs) {
-					warnings = append(warnings, fmt.Sprintf(
+					warnings = append(warnings, phrase.Of(
 						"role %s of login %s could not sign with key %s; add %s to the key's requesters", role, l.Name, a.Key, jobs))
 				}
 			}

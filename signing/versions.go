@@ -13,6 +13,7 @@ import (
 	"chancery/ca"
 	"chancery/hsmstore"
 	"chancery/hsmstore/versions"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -66,9 +67,9 @@ func (s *Signer) find(ctx context.Context, name string, at time.Time) (versions.
 		return versions.Signing{}, err
 	}
 	if all.Current.Purpose() == audit.PurposeTimestamp {
-		return versions.Signing{}, fmt.Errorf("%w: %w", hsmstore.ErrNoKey, StoppedError(fmt.Sprintf(
+		return versions.Signing{}, fmt.Errorf("%w: %w", hsmstore.ErrNoKey, StoppedError{phrase.Of(
 			"no such signing key: %s only makes timestamps; to get its certificates, see "+
-				"docs/signing/README.md#attestations-for-cosign", name)))
+				"docs/signing/README.md#attestations-for-cosign", name)})
 	}
 	if signs[all.Current.Purpose()] == nil {
 		return versions.Signing{}, fmt.Errorf("%w: %q signs no files", hsmstore.ErrNoKey, name)
@@ -78,9 +79,9 @@ func (s *Signer) find(ctx context.Context, name string, at time.Time) (versions.
 }
 
 // StoppedError is [ErrNoKey] for a signing key that exists. It names cause and remedy, for the users who may use the key.
-type StoppedError string
+type StoppedError struct{ Why phrase.Phrase }
 
-func (e StoppedError) Error() string { return string(e) }
+func (e StoppedError) Error() string { return e.Why.String() }
 func (StoppedError) Unwrap() error   { return ErrNoKey }
 
 // noKey explains an [hsmstore.ErrNoKey] of [Signer.find].
@@ -94,12 +95,12 @@ func (s *Signer) noKey(name string, cause error) error {
 	switch {
 	case state == "" || k == nil || signs[k.Purpose()] == nil:
 	case state == hsmstore.KeyDisabled:
-		return StoppedError(fmt.Sprintf("key %s is disabled; an operator can start it again: chancery key enable %[1]s", name))
+		return StoppedError{phrase.Of("key %s is disabled; an operator can start it again: chancery key enable %[1]s", name)}
 	case state == hsmstore.KeyDestroyed:
-		return StoppedError(fmt.Sprintf("the current version of key %s is destroyed; use another key, or have officers approve "+
-			"a new version: chancery key rotate %[1]s", name))
+		return StoppedError{phrase.Of("the current version of key %s is destroyed; use another key, or have officers approve "+
+			"a new version: chancery key rotate %[1]s", name)}
 	case state == hsmstore.KeyQuarantined:
-		return StoppedError(fmt.Sprintf("key %s is quarantined; chancery status tells an operator how to fix it", name))
+		return StoppedError{phrase.Of("key %s is quarantined; chancery status tells an operator how to fix it", name)}
 	}
 
 	return fmt.Errorf("%w: %.64q", ErrNoKey, name)

@@ -64,7 +64,7 @@ func describeOffer(p connect.Parameters) request.Description {
 
 	c, err := Read(p.Name, p.Provisioner)
 	if err != nil {
-		d.Notes = []request.Row{request.Warning("this version cannot read the SSH CA: %s", phrase.Message(err.Error()))}
+		d.Notes = []request.Row{request.Warning("this version cannot read the SSH CA: %s", err)}
 		return d
 	}
 
@@ -89,7 +89,7 @@ func describeSigner(s *Signer, p connect.Parameters) (rows []request.Row) {
 	}
 
 	for _, r := range s.SortedRoles() {
-		role := phrase.Of("%s", phrase.Message(r.Describe()))
+		role := r.Describe()
 		for _, limit := range r.Limits() {
 			role = phrase.Of("%s; %s", role, limit)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"chancery/feature/healthcheck"
 	"chancery/internal/event"
+	"chancery/internal/phrase"
 )
 
 // HostEnds reports that SSH hosts have not renewed their certificates. Once a certificate has expired, the state is broken until that
@@ -86,15 +87,15 @@ func (hosts overdueHosts) evaluate(now *healthcheck.Present) (v healthcheck.Verd
 	f := healthcheck.Finding{Kind: HostEnds, Subject: "ssh", Ends: hosts[0].ends}
 	if expired == 0 {
 		f.Severity = healthcheck.Warning
-		f.Text = healthcheck.Say("SSH hosts that have not renewed their certificates: %d. From %s on, these expire first: %s",
+		f.Text = phrase.Of("SSH hosts that have not renewed their certificates: %d. From %s on, these expire first: %s",
 			len(hosts), healthcheck.Date(hosts[0].ends), hosts.firstNames())
-		f.Remedy = healthcheck.Say("Renew on the hosts, or revoke those that are gone: %s",
+		f.Remedy = phrase.Of("Renew on the hosts, or revoke those that are gone: %s",
 			"chancery ssh list --type host --ends-within 30d")
 	} else {
 		f.Severity = healthcheck.Broken
-		f.Text = healthcheck.Say("SSH hosts whose certificates have expired: %d, among them %s. Others that have not renewed: %d",
+		f.Text = phrase.Of("SSH hosts whose certificates have expired: %d, among them %s. Others that have not renewed: %d",
 			expired, hosts[:expired].firstNames(), len(hosts)-expired)
-		f.Remedy = healthcheck.Say("Invite them again, or revoke those that are gone: %s",
+		f.Remedy = phrase.Of("Invite them again, or revoke those that are gone: %s",
 			"chancery ssh list --type host --expired --ends-within 30d")
 	}
 

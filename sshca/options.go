@@ -13,6 +13,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"chancery/audit"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -78,7 +79,7 @@ func (r *Role) checkOptions() error {
 	}
 	for _, text := range r.SourceAddress {
 		if !isSourceAddress(text) {
-			return fmt.Errorf("source_address: %q is not a network like 10.0.0.0/8, or one address", refusal.Clip(text))
+			return phrase.Errorf("source_address: %q is not a network like 10.0.0.0/8, or one address", refusal.Clip(text))
 		}
 	}
 
@@ -110,12 +111,12 @@ func checkOptionList(options, ofOpenSSH []string) error {
 		case name == "force-command" || name == "source-address":
 			return errors.New("force_command and source_address are fields of the role")
 		case !isVendors(option):
-			return fmt.Errorf("%q is not one of OpenSSH's (%s), nor a vendor's like login@github.com=VALUE",
+			return phrase.Errorf("%q is not one of OpenSSH's (%s), nor a vendor's like login@github.com=VALUE",
 				refusal.Clip(option), strings.Join(ofOpenSSH, ", "))
 		case audit.Text(option, maxOption) != option || len(named) == maxOptions:
-			return fmt.Errorf("list at most %d of vendors, each one line of at most %d bytes", maxOptions, maxOption)
+			return phrase.Errorf("list at most %d of vendors, each one line of at most %d bytes", maxOptions, maxOption)
 		case len(variable.FindAllString(option, -1)) > 1:
-			return fmt.Errorf("%q has several names in braces, so two requesters could get one value", refusal.Clip(option))
+			return phrase.Errorf("%q has several names in braces, so two requesters could get one value", refusal.Clip(option))
 		case named[name]:
 			return fmt.Errorf("%s is listed twice", name)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"chancery/internal/phrase"
 	"chancery/test/kit/expect"
 )
 
@@ -51,7 +52,7 @@ func TestARequestNarrowsOptionsAndChoosesNoValue(t *testing.T) {
 func TestOfficersAndTheLedgerSeeOptionsOfVendors(t *testing.T) {
 	r := role(t, users(withOptions))
 	expect.Contains(t, "the limits", strings.Join(r.Limits(), "; "), `extensions: "login@github.com={user}_corp, audit@corp.example"`)
-	expect.Contains(t, "the warnings", strings.Join(r.Signer.CA.Warnings(), "; "), "critical option tier@corp.example")
+	expect.Contains(t, "the warnings", strings.Join(phrase.Strings(r.Signer.CA.Warnings()), "; "), "critical option tier@corp.example")
 
 	p, err := r.permissions(Order{}, map[string]string{"user": "jane"})
 	expect.ErrorIs(t, "permissions", err, nil)

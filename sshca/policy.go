@@ -25,6 +25,7 @@ import (
 	"chancery/hsmstore/hsmconfig"
 	"chancery/internal/jsondoc"
 	"chancery/internal/period"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -223,7 +224,8 @@ func (s *Signer) check() error {
 	for _, name := range slices.Sorted(maps.Keys(s.Roles)) {
 		r := s.Roles[name]
 		if r == nil || !roleName.MatchString(name) {
-			return fmt.Errorf("roles: %q needs settings, and a name of letters, digits, hyphens, underscores and dots", refusal.Clip(name))
+			return phrase.Errorf("roles: %q needs settings, and a name of letters, digits, hyphens, underscores and dots",
+				refusal.Clip(name))
 		}
 		r.Name = name
 		r.Signer = s
@@ -329,12 +331,12 @@ func CAsOf(set *policy.Set, dev bool) (all []*CA) {
 }
 
 // Describe says who gets what by a role, for officers.
-func (r *Role) Describe() string {
+func (r *Role) Describe() phrase.Phrase {
 	who := slices.Clone(r.Requesters)
 	if r.Signer.Type == Host {
 		who = append(who, "invited hosts")
 	}
-	return fmt.Sprintf("role %s gives %s certificates for %s to %s, for up to %s",
+	return phrase.Of("role %s gives %s certificates for %s to %s, for up to %s",
 		r.Name, r.Signer.Type, strings.Join(r.Principals, ", "), strings.Join(who, ", "), r.MaxTTL)
 }
 
@@ -353,30 +355,30 @@ func (r *Role) Limits() (all []string) {
 }
 
 // Lacks says whom a CA does not serve, which matters if it replaces a CA that did.
-func (c *CA) Lacks() (all []string) {
+func (c *CA) Lacks() (all []phrase.Phrase) {
 	if c.Users == nil {
-		all = append(all, fmt.Sprintf("no user gets a certificate of SSH CA %s, and machines stop trusting those that exist", c.Name))
+		all = append(all, phrase.Of("no user gets a certificate of SSH CA %s, and machines stop trusting those that exist", c.Name))
 	}
 	if c.Hosts == nil {
-		all = append(all, fmt.Sprintf("no host gets a certificate of SSH CA %s, and machines stop trusting those that exist", c.Name))
+		all = append(all, phrase.Of("no host gets a certificate of SSH CA %s, and machines stop trusting those that exist", c.Name))
 	}
 	return all
 }
 
 // Warnings says what officers should know before they approve a CA.
-func (c *CA) Warnings() (all []string) {
+func (c *CA) Warnings() (all []phrase.Phrase) {
 	for _, s := range c.Signers() {
 		for _, r := range s.SortedRoles() {
 			if s.Type == User && r.allowsUser(root, nil) {
-				all = append(all, fmt.Sprintf("role %s of SSH CA %s lets %s log in as root on every server that trusts it",
+				all = append(all, phrase.Of("role %s of SSH CA %s lets %s log in as root on every server that trusts it",
 					r.Name, c.Name, strings.Join(r.Requesters, ", ")))
 			}
 			for _, option := range vendors(r.CriticalOptions) {
-				all = append(all, fmt.Sprintf("OpenSSH refuses the certificates of role %s of SSH CA %s, "+
+				all = append(all, phrase.Of("OpenSSH refuses the certificates of role %s of SSH CA %s, "+
 					"as it does not know their critical option %s", r.Name, c.Name, optionName(option)))
 			}
 			if s.Type == Host && slices.Contains(r.Principals, "*") {
-				all = append(all, fmt.Sprintf("role %s of SSH CA %s certifies hosts of any name", r.Name, c.Name))
+				all = append(all, phrase.Of("role %s of SSH CA %s certifies hosts of any name", r.Name, c.Name))
 			}
 		}
 	}

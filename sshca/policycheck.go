@@ -60,7 +60,7 @@ func (s *Service) checkPolicies(_ context.Context, r *feature.Review) error {
 
 			for _, other := range others {
 				if (own.changed || other.changed) && mounts.Overlap(own.path, other.path) {
-					return fmt.Errorf("the path %s of the %s overlaps %s of the %s; choose another",
+					return phrase.Errorf("the path %s of the %s overlaps %s of the %s; choose another",
 						own.path, own.owner, other.path, other.owner)
 				}
 			}
@@ -76,7 +76,7 @@ func (s *Service) checkPolicies(_ context.Context, r *feature.Review) error {
 
 func checkSignerKey(r *feature.Review, signer *Signer) error {
 	if owner, version := versions.Split(signer.Key); version > 1 {
-		return fmt.Errorf("%s is the name of a version; name the key %s", signer.Key, owner)
+		return phrase.Errorf("%s is the name of a version; name the key %s", signer.Key, owner)
 	}
 
 	if key, exists := r.Key(signer.Key); exists {
@@ -87,11 +87,11 @@ func checkSignerKey(r *feature.Review, signer *Signer) error {
 
 // warnOfPolicies says what a change means for those who log in by SSH.
 func warnOfPolicies(_ context.Context, r *feature.Review, _ admin.Principal) (feature.Warnings, error) {
-	var warnings []string
+	var warnings []phrase.Phrase
 	for _, c := range r.Changes {
 		if c.Kind == PolicyKind && c.Document == nil {
 			warnings = append(warnings,
-				fmt.Sprintf("nobody could get or renew a certificate of SSH CA %s; those that exist stay valid", c.Name))
+				phrase.Of("nobody could get or renew a certificate of SSH CA %s; those that exist stay valid", c.Name))
 		}
 	}
 
@@ -109,14 +109,14 @@ func warnOfPolicies(_ context.Context, r *feature.Review, _ admin.Principal) (fe
 		for _, signer := range c.Signers() {
 			for _, other := range all {
 				if twin := other.Signer(signer.Type); other != c && twin != nil && twin.Key == signer.Key {
-					warnings = append(warnings, fmt.Sprintf("SSH CA %s shares key %s with SSH CA %s, so machines cannot tell them apart",
+					warnings = append(warnings, phrase.Of("SSH CA %s shares key %s with SSH CA %s, so machines cannot tell them apart",
 						c.Name, signer.Key, other.Name))
 				}
 			}
 
 			if _, exists := r.Key(signer.Key); !exists {
 				warnings = append(warnings,
-					fmt.Sprintf("SSH CA %s signs for %ss once there is a key %s of the purpose %s",
+					phrase.Of("SSH CA %s signs for %ss once there is a key %s of the purpose %s",
 						c.Name, signer.Type, signer.Key, signer.Type.Purpose()))
 			}
 		}

@@ -2,7 +2,6 @@ package sshca
 
 import (
 	"errors"
-	"fmt"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -15,6 +14,7 @@ import (
 	"chancery/api/rbac"
 	"chancery/ca/san"
 	"chancery/enrol/namerules"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -106,15 +106,15 @@ func (r *Role) checkPrincipals() (err error) {
 	for _, rule := range slices.Concat(r.Principals, r.Deny) {
 		signs := len(variable.FindAllString(rule, -1))
 		if signs > 0 && signs+strings.Count(rule, "*") > 1 {
-			return fmt.Errorf("%q: a name in braces cannot share a rule with * or another one, as two requesters could match",
+			return phrase.Errorf("%q: a name in braces cannot share a rule with * or another one, as two requesters could match",
 				refusal.Clip(rule))
 		}
 		if strings.ContainsFunc(rule, unicode.IsControl) {
-			return fmt.Errorf("%q has a control character; put a name with a backslash in single quotes, or double the backslash",
+			return phrase.Errorf("%q has a control character; put a name with a backslash in single quotes, or double the backslash",
 				refusal.Clip(rule))
 		}
 		if !isUserName(strings.ReplaceAll(variable.ReplaceAllString(rule, "x"), "*", "x")) {
-			return fmt.Errorf("%q is not a rule for users; write one name in each, like deploy, app-* or {user}", refusal.Clip(rule))
+			return phrase.Errorf("%q is not a rule for users; write one name in each, like deploy, app-* or {user}", refusal.Clip(rule))
 		}
 	}
 
@@ -132,7 +132,7 @@ func (r *Role) checkVariables() error {
 	}
 	for _, sign := range variable.FindAllString(strings.Join(r.Principals, " "), -1) {
 		if sign != "{"+userVariable+"}" && sign != "{account}" {
-			return fmt.Errorf("principals: no requester has %s; users have the value user, and service accounts the value account", sign)
+			return phrase.Errorf("principals: no requester has %s; users have the value user, and service accounts the value account", sign)
 		}
 	}
 	return nil
@@ -143,7 +143,7 @@ var errDenyVariable = errors.New("deny applies to all requesters, so it cannot h
 func readHostRules(texts []string) (namerules.Rules, error) {
 	for _, text := range texts {
 		if text != "*" && !strings.HasPrefix(text, "dns:") && !strings.HasPrefix(text, "ip:") {
-			return namerules.Rules{}, fmt.Errorf("%q is not a rule for hosts; write dns:**.corp.example or ip:10.0.0.0/8",
+			return namerules.Rules{}, phrase.Errorf("%q is not a rule for hosts; write dns:**.corp.example or ip:10.0.0.0/8",
 				refusal.Clip(text))
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"chancery/feature"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/phrase"
 )
 
 // purposes declares the keys that certify users and hosts.
@@ -14,10 +15,14 @@ func purposes() []feature.Purpose {
 		ID: User.Purpose(), Listed: 11, InForm: 8, ServesJobs: true,
 		Algorithms:     append(feature.UsualAlgorithms(), "P-521", keyalg.Ed25519),
 		CheckAlgorithm: func(algorithm string) error { return checkAlgorithm(User, algorithm) },
-		IfRotated:      []string{"SSH servers and clients must fetch the CA's keys again before a new version takes over"},
-		IfRetired:      []string{"Their SSH certificates stop working wherever the CA's keys are fetched again, and do not renew"},
-		IfExported: func(key string, _ int) []string {
-			return []string{fmt.Sprintf("The recipient can issue SSH certificates for any name with key %s", key)}
+		IfRotated: []phrase.Phrase{
+			phrase.Of("SSH servers and clients must fetch the CA's keys again before a new version takes over"),
+		},
+		IfRetired: []phrase.Phrase{
+			phrase.Of("Their SSH certificates stop working wherever the CA's keys are fetched again, and do not renew"),
+		},
+		IfExported: func(key string, _ int) []phrase.Phrase {
+			return []phrase.Phrase{phrase.Of("The recipient can issue SSH certificates for any name with key %s", key)}
 		},
 	}
 
@@ -38,7 +43,7 @@ func checkAlgorithm(t Type, algorithm string) error {
 			algorithm, t.Purpose(), strings.Join(algorithms, ", "))
 	}
 	if keyalg.HasOtherHash(algorithm) {
-		return fmt.Errorf("algorithm %s: the hash of an SSH CA follows from its kind; leave the hash out", algorithm)
+		return phrase.Errorf("algorithm %s: the hash of an SSH CA follows from its kind; leave the hash out", algorithm)
 	}
 	return nil
 }

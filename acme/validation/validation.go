@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"chancery/internal/egress"
+	"chancery/internal/phrase"
 )
 
 // Method is a type of challenge (RFC 8555 §9.7.8).
@@ -90,13 +91,19 @@ type Failure struct {
 	Kind   Kind
 	Detail string
 
-	transient bool // the check is worth repeating
+	transient bool          // the check is worth repeating
+	wording   phrase.Phrase // what Detail was made from
 }
 
 func (f *Failure) Error() string { return f.Detail }
 
 func failure(kind Kind, format string, args ...any) *Failure {
-	return &Failure{Kind: kind, Detail: fmt.Sprintf(format, args...)}
+	return &Failure{Kind: kind, Detail: fmt.Sprintf(format, args...), wording: phrase.Of(phrase.Form(format), args...)}
+}
+
+// Phrase returns the detail with its format and values apart, so that it can be translated.
+func (f *Failure) Phrase() phrase.Phrase {
+	return f.wording.IfEqual(f.Detail)
 }
 
 // transientFailure returns a transient failure, which is retried.

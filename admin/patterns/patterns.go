@@ -6,10 +6,10 @@
 package patterns
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -87,8 +87,11 @@ type Mistake struct {
 	Why     string // with what to write instead
 }
 
-func (m Mistake) Error() string {
-	return fmt.Sprintf("%s: %q matches nothing: %s", m.Member, refusal.Clip(m.Pattern), m.Why)
+func (m Mistake) Error() string { return m.Phrase().String() }
+
+// Phrase returns the text of the error.
+func (m Mistake) Phrase() phrase.Phrase {
+	return phrase.Of("%s: %q matches nothing: %s", m.Member, refusal.Clip(m.Pattern), phrase.Message(m.Why))
 }
 
 // NeedsGlob is the [Mistake.Why] of a star in a policy that lacks the member glob.

@@ -28,6 +28,7 @@ import (
 	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/internal/jsondoc"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -263,11 +264,8 @@ func (b *Book) unknown(kind string) error {
 		all = append(all, k)
 	}
 	slices.Sort(all)
-	return &refusal.Error{
-		Code:   refusal.BadDocument,
-		Field:  "kind",
-		Detail: fmt.Sprintf("%q is not a kind of policy; allowed: %s", audit.Text(kind, 64), strings.Join(all, ", ")),
-	}
+	return refusal.New(refusal.BadDocument, "kind", "%q is not a kind of policy; allowed: %s", audit.Text(kind, 64),
+		strings.Join(all, ", "))
 }
 
 // maxDocument bounds the canonical JSON of a document in bytes, so that it fits into a request beside other changes. It holds
@@ -293,36 +291,33 @@ func canonical(check Check, name string, json []byte) ([]byte, error) {
 	}
 
 	if err := jsondoc.CheckSpaces(json); err != nil {
-		return nil, &refusal.Error{Code: refusal.BadDocument, Field: "document", Detail: oneLine(err)}
+		return nil, badDocument(err)
 	}
 
 	v := jsontext.Value(slices.Clone(json))
 	if err := v.Canonicalize(); err != nil {
-		return nil, &refusal.Error{
-			Code:   refusal.BadDocument,
-			Field:  "document",
-			Detail: "it is not valid JSON (RFC 8259), or names a field twice: " + oneLine(err),
-		}
+		return nil, badDocument(phrase.Errorf("it is not valid JSON (RFC 8259), or names a field twice: %w", err))
 	}
 
 	if len(v) > maxDocument {
-		return nil, &refusal.Error{
-			Code:  refusal.BadDocument,
-			Field: "document",
-			Detail: fmt.Sprintf("it has %d bytes, at most %d are allowed; divide a long list among several policies, "+
-				"such as a provisioner for each site, and do not shorten it with *", len(v), maxDocument),
-		}
+		return nil, refusal.New(refusal.BadDocument, "document",
+			"it has %d bytes, at most %d are allowed; divide a long list among several "+
+				"policies, such as a provisioner for each site, and do not shorten it with *", len(v), maxDocument)
 	}
 
 	if err := check(name, v); err != nil {
-		return nil, &refusal.Error{Code: refusal.BadDocument, Field: "document", Detail: oneLine(err)}
+		return nil, badDocument(err)
 	}
 
 	return v, nil
 }
 
-// oneLine returns the text of an error in one line of bounded length.
-func oneLine(err error) string { return audit.Text(err.Error(), 1024) }
+// badDocument refuses a document with the text of an error, in one line of bounded length.
+func badDocument(err error) *refusal.Error {
+	refused := refusal.New(refusal.BadDocument, "document", "%s", err)
+	refused.Detail = audit.Text(refused.Detail, 1024)
+	return refused
+}
 
 var nameForm = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
 

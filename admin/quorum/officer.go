@@ -10,6 +10,7 @@ import (
 
 	"chancery/api/rbac"
 	"chancery/audit/logformat"
+	"chancery/internal/phrase"
 	"chancery/internal/plaintext"
 )
 
@@ -32,7 +33,7 @@ type Passkey struct {
 // (SubjectPublicKeyInfo, RFC 5280 §4.1.2.7).
 func ParseOfficer(name string, spki []byte) (Officer, error) {
 	if name == "" || plaintext.Normalize(name, 64) != name {
-		return Officer{}, fmt.Errorf("officer name %q: must be 1 to 64 bytes of plain text", name)
+		return Officer{}, phrase.Errorf("officer name %q: must be 1 to 64 bytes of plain text", name)
 	}
 
 	pub, err := x509.ParsePKIXPublicKey(spki)

@@ -8,12 +8,12 @@
 package requesters
 
 import (
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 	"sync"
 
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -116,8 +116,11 @@ type Mistake struct {
 	Hint            string // what can be written there
 }
 
-func (m Mistake) Error() string {
-	return fmt.Sprintf("%s: %q matches nobody; write one of %s; a * can only come at the end", m.Member, refusal.Clip(m.Pattern), m.Hint)
+func (m Mistake) Error() string { return m.Phrase().String() }
+
+// Phrase returns the text of the error.
+func (m Mistake) Phrase() phrase.Phrase {
+	return phrase.Of("%s: %q matches nobody; write one of %s; a * can only come at the end", m.Member, refusal.Clip(m.Pattern), m.Hint)
 }
 
 // Mistakes returns the patterns of some lists that no caller can match.

@@ -11,6 +11,7 @@ import (
 
 	"chancery/admin/oidc"
 	"chancery/admin/workload"
+	"chancery/internal/phrase"
 	"chancery/test/fake/idp"
 	"chancery/test/kit/expect"
 )
@@ -124,7 +125,7 @@ func TestPastedKeysOfAManagedCluster(t *testing.T) {
 		return fmt.Sprintf(`{"method": "kubernetes", "issuer": %q, %s, "roles": {%s}}`, issuer, keys, webRole)
 	}
 	warnings := func(issuer, keys string) string {
-		return strings.Join(must(workload.ReadLogin("k8s", []byte(login(issuer, keys)))).Warnings(), "\n")
+		return strings.Join(phrase.Strings(must(workload.ReadLogin("k8s", []byte(login(issuer, keys)))).Warnings()), "\n")
 	}
 
 	for _, issuer := range []string{

@@ -21,6 +21,7 @@ import (
 	"chancery/audit"
 	"chancery/internal/jsondoc"
 	"chancery/internal/period"
+	"chancery/internal/phrase"
 )
 
 // PolicyKind is the kind of a [Login].
@@ -215,7 +216,7 @@ func nestedClaim(text []byte) error {
 		for _, name := range slices.Sorted(maps.Keys(claims)) {
 			if below := firstLeaf(claims[name]); below != "" {
 				pointer := jsontext.Pointer("").AppendToken(name) + below
-				return fmt.Errorf("roles.%s.claims: write a nested claim as one name, like %s", audit.Text(role, 64),
+				return phrase.Errorf("roles.%s.claims: write a nested claim as one name, like %s", audit.Text(role, 64),
 					audit.Text(string(pointer), 200))
 			}
 		}

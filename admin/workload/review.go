@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"chancery/admin/patterns"
+	"chancery/internal/phrase"
 )
 
 // Mistakes returns the patterns that no token can match.
@@ -77,14 +78,14 @@ var rotatingIssuers = []string{
 }
 
 // Warnings says what officers should know before they approve a login.
-func (l *Login) Warnings() (all []string) {
+func (l *Login) Warnings() (all []phrase.Phrase) {
 	if len(l.Keys) > 0 && ReplacesItsKeys(l.Issuer) {
-		all = append(all, fmt.Sprintf(
+		all = append(all, phrase.Of(
 			"login %s will refuse every pod once the provider replaces the cluster's key, as EKS does every seven days; "+
 				"leave keys out, and they are fetched", l.Name))
 	}
 	if l.Method == JWT && l.Issuer == "" {
-		all = append(all, fmt.Sprintf("login %s names no issuer, so it accepts only tokens without the claim iss, like Nomad's", l.Name))
+		all = append(all, phrase.Of("login %s names no issuer, so it accepts only tokens without the claim iss, like Nomad's", l.Name))
 	}
 	return all
 }

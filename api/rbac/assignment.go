@@ -1,10 +1,10 @@
 package rbac
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
+	"chancery/internal/phrase"
 	"chancery/internal/plaintext"
 )
 
@@ -68,7 +68,7 @@ func ParseAssignment(s string) (a Assignment, err error) {
 		into, known := map[string]*string{"issuer": &a.Issuer, "profile": &a.Profile, "key": &a.Key}[name]
 		knownAndUnset := known && *into == ""
 		if !knownAndUnset || value == "" {
-			return a, fmt.Errorf("role %q: %q is not a limit; allowed, each once: issuer=NAME, profile=NAME, key=NAME",
+			return a, phrase.Errorf("role %q: %q is not a limit; allowed, each once: issuer=NAME, profile=NAME, key=NAME",
 				plaintext.Normalize(s, 200), plaintext.Normalize(field, 100))
 		}
 		*into = value
@@ -80,18 +80,19 @@ func ParseAssignment(s string) (a Assignment, err error) {
 // Check checks that the role exists and accepts these limits.
 func (a Assignment) Check() error {
 	if !slices.Contains(Roles, a.Role) {
-		return fmt.Errorf("there is no role %q; allowed: %v", plaintext.Normalize(string(a.Role), 64), RoleWords())
+		return phrase.Errorf("there is no role %q; allowed: %v", plaintext.Normalize(string(a.Role), 64), RoleWords())
 	}
 
 	for _, limit := range []string{a.Issuer, a.Profile, a.Key} {
 		if plaintext.Normalize(limit, 128) != limit || strings.ContainsAny(limit, ",=") {
-			return fmt.Errorf("role %s: a limit is the name of an issuer, profile or key", a.Role)
+			return phrase.Errorf("role %s: a limit is the name of an issuer, profile or key", a.Role)
 		}
 	}
 
 	limited := a != Assignment{Role: a.Role}
 	if limited && !slices.ContainsFunc(Permissions(), a.AllowsAny) {
-		return fmt.Errorf("role %s has no permission that can be limited to %s", a.Role, strings.TrimPrefix(a.String(), string(a.Role)+","))
+		return phrase.Errorf("role %s has no permission that can be limited to %s", a.Role,
+			strings.TrimPrefix(a.String(), string(a.Role)+","))
 	}
 
 	return nil
@@ -105,12 +106,12 @@ func CheckAssignments(as []Assignment) error {
 			return err
 		}
 		if seen[a] {
-			return fmt.Errorf("role %s is listed twice", a)
+			return phrase.Errorf("role %s is listed twice", a)
 		}
 
 		seen[a] = true
 		if a.Role == Auditor && len(as) > 1 {
-			return fmt.Errorf("an auditor can have no other role: auditors must not change anything")
+			return phrase.Errorf("an auditor can have no other role: auditors must not change anything")
 		}
 	}
 

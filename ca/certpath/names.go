@@ -16,6 +16,7 @@ import (
 
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -73,13 +74,9 @@ func (c *CA) allowsNames(cert *x509.Certificate, names []san.Name) error {
 	}
 
 	for _, n := range names {
-		if why := c.refuses(n); why != "" {
-			return &refusal.Error{
-				Code:    refusal.BadName,
-				Field:   "csr.subjectAltName",
-				Detail:  fmt.Sprintf("the name constraints of issuer %s do not allow %q: %s", c.Name, refusal.Clip(n.Value), why),
-				Subject: n,
-			}
+		if why := c.refuses(n); !why.IsZero() {
+			return refusal.New(refusal.BadName, "csr.subjectAltName", "the name constraints of issuer %s do not allow %q: %s",
+				c.Name, refusal.Clip(n.Value), why).About(n)
 		}
 	}
 
@@ -90,7 +87,7 @@ func (c *CA) allowsNames(cert *x509.Certificate, names []san.Name) error {
 
 	// Verifiers also apply the constraints to an emailAddress in the subject, and to a common name that they read as a host.
 	for _, text := range subject.values(oidEmailAddress) {
-		if why := c.refuses(asMailbox(text)); why != "" {
+		if why := c.refuses(asMailbox(text)); !why.IsZero() {
 			return refusal.New(refusal.BadName, "csr.subject", "the name constraints of issuer %s do not allow %q: %s",
 				c.Name, refusal.Clip(text), why)
 		}
@@ -98,7 +95,7 @@ func (c *CA) allowsNames(cert *x509.Certificate, names []san.Name) error {
 
 	for _, cn := range subject.values(oidCommonName) {
 		for _, n := range c.hostsIn(cn, cert, names) {
-			if why := c.Names.Refuses(n); why != "" {
+			if why := c.Names.Refuses(n); !why.IsZero() {
 				return refusal.New(refusal.BadName, "csr.subject",
 					"clients read the common name %q as a host, which the name constraints of issuer %s do not allow: %s",
 					refusal.Clip(cn), c.Name, why)
@@ -114,16 +111,16 @@ func asMailbox(text string) san.Name {
 	return san.Name{Kind: san.Email, Value: text[:at] + strings.ToLower(text[at:])}
 }
 
-// refuses returns why an alternative name is not allowed, or "".
-func (c *CA) refuses(n san.Name) string {
+// refuses returns why an alternative name is not allowed, if there is one.
+func (c *CA) refuses(n san.Name) phrase.Phrase {
 	isOtherName := n.Kind == san.UPN || n.Kind == san.Device
 	switch {
 	case n.Kind == san.URI:
-		if why := c.unmatchable(n.Value); why != "" {
+		if why := c.unmatchable(n.Value); !why.IsZero() {
 			return why
 		}
 	case isOtherName && c.limitsOtherNames:
-		return "they limit other names, which OpenSSL cannot compare and so rejects"
+		return phrase.Of("they limit other names, which OpenSSL cannot compare and so rejects")
 	case n.Kind == san.UPN && c.Own:
 		// No verifier does this. But officers who limit a CA to a domain mean its accounts too, so a UPN counts as a mailbox.
 		return c.Names.Refuses(asMailbox(n.Value))
@@ -132,15 +129,15 @@ func (c *CA) refuses(n san.Name) string {
 	return c.Names.Refuses(n)
 }
 
-// unmatchable returns why verifiers cannot compare a URI with the constraints, or "". Under constraints of any form, Go requires
+// unmatchable returns why verifiers cannot compare a URI with the constraints, if there is one. Under constraints of any form, Go requires
 // that its host is a name. OpenSSL 3.0 takes everything up to the next colon for the host, even if that colon is in the path.
-func (c *CA) unmatchable(uri string) string {
+func (c *CA) unmatchable(uri string) phrase.Phrase {
 	u, err := url.Parse(uri)
 	if err != nil {
-		return "clients reject a URI without a host name under name constraints"
+		return phrase.Of("clients reject a URI without a host name under name constraints")
 	}
 	if _, err := netip.ParseAddr(u.Hostname()); err == nil || u.Hostname() == "" {
-		return "clients reject a URI without a host name under name constraints"
+		return phrase.Of("clients reject a URI without a host name under name constraints")
 	}
 
 	_, rest, _ := strings.Cut(uri, "://")
@@ -149,10 +146,10 @@ func (c *CA) unmatchable(uri string) string {
 		host, _, _ = strings.Cut(rest, "/")
 	}
 	if len(c.Cert.PermittedURIDomains) > 0 && host != u.Hostname() {
-		return "OpenSSL does not find its host; end the host with a slash, and write later colons as %3A"
+		return phrase.Of("OpenSSL does not find its host; end the host with a slash, and write later colons as %%3A")
 	}
 
-	return ""
+	return phrase.Phrase{}
 }
 
 var (

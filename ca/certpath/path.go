@@ -110,7 +110,7 @@ func (p Path) AllowsRules(permit []string) error {
 			return refusal.New(refusal.BadProfile, "limits", "%v", err)
 		}
 		for _, c := range p {
-			if why := c.Names.RefusesAll(rule); why != "" {
+			if why := c.Names.RefusesAll(rule); !why.IsZero() {
 				return refusal.New(refusal.BadName, "permit", "the name constraints of issuer %s do not allow %q: %s", c.Name, text, why)
 			}
 		}
@@ -132,7 +132,8 @@ func (p Path) checkNesting() error {
 	}
 
 	if r, refused := errors.AsType[*refusal.Error](err); refused {
-		return refusal.New(refusal.BadProfile, "chain", "clients reject this chain: %s; have the CA above sign within its limits", r.Detail)
+		return refusal.New(refusal.BadProfile, "chain", "clients reject this chain: %s; have the CA above sign within its limits",
+			r.Phrase())
 	}
 
 	return err

@@ -8,6 +8,7 @@ import (
 
 	"chancery/admin/patterns"
 	"chancery/ca/san"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -47,7 +48,7 @@ func readsAsSID(host san.Name) bool {
 }
 
 // refusesByKind is [Constraints.Refuses] with only the rules for the name's kind.
-func (s *NamesSpec) refusesByKind(n san.Name) string {
+func (s *NamesSpec) refusesByKind(n san.Name) phrase.Phrase {
 	permit := slices.DeleteFunc(slices.Clone(s.Permit), func(r NameRule) bool { return r.Kind != n.Kind })
 	return (&Constraints{Permit: permit, Deny: s.Deny}).Refuses(n)
 }

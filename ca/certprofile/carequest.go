@@ -14,6 +14,7 @@ import (
 	"chancery/ca/san"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -173,7 +174,7 @@ func WithoutImplied(permit, deny []string) ([]string, []string) {
 // CA issues, so it could otherwise present its own certificate as a server's, under any name.
 func (c *CARequest) CheckWithin(limits *Constraints) error {
 	for _, n := range c.Names {
-		if why := limits.refusesOwn(n); why != "" {
+		if why := limits.refusesOwn(n); !why.IsZero() {
 			return refusal.New(refusal.BadName, "csr",
 				"the CA's own name %s is outside its limits (%s); leave it out of the request, or permit it", refusal.Clip(n.Value), why)
 		}
@@ -181,7 +182,7 @@ func (c *CARequest) CheckWithin(limits *Constraints) error {
 
 	// To permit the common name would let the CA certify all hosts below it, so that is not offered as a remedy.
 	for _, n := range c.hostsInSubject() {
-		if why := limits.refusesOwn(n); why != "" {
+		if why := limits.refusesOwn(n); !why.IsZero() {
 			return refusal.New(refusal.BadName, "csr", "clients could take the CA's common name %s for a host, "+
 				`which is outside its limits (%s); choose one that is not like a host, such as "Example CA"`, refusal.Clip(n.Value), why)
 		}
@@ -204,11 +205,11 @@ func (c *CARequest) hostsInSubject() (names []san.Name) {
 	return names
 }
 
-// refusesOwn says why a CA with these constraints must not have a name itself, or returns "".
-func (c *Constraints) refusesOwn(n san.Name) string {
+// refusesOwn says why a CA with these constraints must not have a name itself, if it must not.
+func (c *Constraints) refusesOwn(n san.Name) phrase.Phrase {
 	strayStar := !n.Wildcard() && strings.Contains(n.Value, "*")
 	if c != nil && strayStar {
-		return "clients would take it for a wildcard"
+		return phrase.Of("clients would take it for a wildcard")
 	}
 	return c.Refuses(n)
 }

@@ -17,6 +17,7 @@ import (
 	"chancery/ca/san"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -173,7 +174,7 @@ func (c *CSR) readMailboxes(p *Profile) error {
 	for _, address := range c.AskedSubject().Values(dn.Email) {
 		n, err := san.Parse(san.Email, address)
 		if err != nil {
-			return refusal.New(refusal.BadCSR, "csr.subject."+dn.Email, "%s", refusal.As(err).Detail)
+			return refusal.New(refusal.BadCSR, "csr.subject."+dn.Email, "%s", refusal.As(err).Phrase())
 		}
 		if p.allowsKind(san.Email) {
 			c.Add(n)
@@ -240,7 +241,8 @@ func readCSR(der []byte) (*x509.CertificateRequest, error) {
 				"the key is malformed, of an unknown kind, or a point that is not on its curve; generate a new key")
 		}
 		return nil, refusal.New(refusal.BadCSR, "csr",
-			"it cannot be read as a PKCS #10 request (RFC 2986): %s; create a new one, e.g. with openssl req -new", parseProblem(err))
+			"it cannot be read as a PKCS #10 request (RFC 2986): %s; create a new one, e.g. with openssl req -new",
+			phrase.Message(parseProblem(err)))
 	}
 
 	// PKCS #10 has only version 0. Some firmware, and Ruby's acme-client before late 2024, write a version of X.509 there. The number
@@ -398,7 +400,7 @@ func (c *CSR) Add(n san.Name) {
 // asCSRRefusal turns the refusal of a name into a refusal of the request's subjectAltName.
 func asCSRRefusal(err error) error {
 	if r, ok := err.(*refusal.Error); ok {
-		return &refusal.Error{Code: refusal.BadCSR, Field: "csr.subjectAltName", Detail: r.Detail}
+		return r.Recast(refusal.BadCSR, "csr.subjectAltName")
 	}
 	return err
 }

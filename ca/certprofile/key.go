@@ -18,6 +18,7 @@ import (
 
 	"filippo.io/edwards25519"
 
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -119,7 +120,7 @@ func hasSmallFactor(n *big.Int) bool {
 const fermatRounds = 100
 
 func checkRSA(field string, k *rsa.PublicKey) error {
-	bad := func(why string) error { return refusal.New(refusal.BadPublicKey, field, "%s", why) }
+	bad := func(why string) error { return refusal.New(refusal.BadPublicKey, field, "%s", phrase.Message(why)) }
 	if k.E < 65537 || k.E&1 == 0 {
 		return bad("the RSA exponent must be odd and at least 65537")
 	}

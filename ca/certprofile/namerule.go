@@ -12,6 +12,7 @@ import (
 
 	"chancery/admin/patterns"
 	"chancery/ca/san"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -39,7 +40,7 @@ func ParseNameRule(s string) (NameRule, error) {
 	kind, value, _ := strings.Cut(s, ":")
 	r := NameRule{Kind: san.Kind(kind), Value: value}
 	bad := func(want string) (NameRule, error) {
-		return NameRule{}, fmt.Errorf("%q is not a valid name rule: %s", refusal.Clip(s), want)
+		return NameRule{}, phrase.Errorf("%q is not a valid name rule: %s", refusal.Clip(s), phrase.Message(want))
 	}
 
 	isDomain := func(s string) bool {
@@ -246,15 +247,15 @@ func rulesOf(dns []string, networks []*net.IPNet, mail, uris []string) (out []Na
 	return out
 }
 
-// Refuses returns the rule that refuses a name, or "".
-func (c *Constraints) Refuses(n san.Name) string {
+// Refuses returns the rule that refuses a name, if there is one.
+func (c *Constraints) Refuses(n san.Name) phrase.Phrase {
 	if c == nil {
-		return ""
+		return phrase.Phrase{}
 	}
 
 	for _, r := range c.Deny {
 		if r.overlaps(n) {
-			return "the rule deny " + r.String()
+			return phrase.Of("the rule deny %s", r.String())
 		}
 	}
 
@@ -263,10 +264,10 @@ func (c *Constraints) Refuses(n san.Name) string {
 		permit = slices.DeleteFunc(slices.Clone(permit), func(r NameRule) bool { return r.Kind != n.Kind })
 	}
 	if len(permit) > 0 && !slices.ContainsFunc(permit, func(r NameRule) bool { return r.Holds(n) }) {
-		return "no rule permits it; permitted: " + listRules(permit)
+		return phrase.Of("no rule permits it; permitted: %s", listRules(permit))
 	}
 
-	return ""
+	return phrase.Phrase{}
 }
 
 func listRules(rules []NameRule) string {
@@ -294,7 +295,7 @@ func (c *Constraints) check() error {
 			return fmt.Errorf("name_constraints: %s: limit devices in the profiles that allow them", r)
 		}
 		if r.Kind == san.URI && strings.Contains(r.Value, ":") {
-			return fmt.Errorf("name_constraints: %s: a certificate can only name hosts of URIs (RFC 5280 §4.2.1.10)", r)
+			return phrase.Errorf("name_constraints: %s: a certificate can only name hosts of URIs (RFC 5280 §4.2.1.10)", r)
 		}
 	}
 
@@ -332,7 +333,7 @@ type NamesSpec struct {
 func (s *NamesSpec) check() error {
 	for _, k := range s.Kinds {
 		if !slices.Contains(san.Kinds, k) {
-			return fmt.Errorf("names.kinds: %q is unknown; allowed: %v", refusal.Clip(string(k)), san.Kinds)
+			return phrase.Errorf("names.kinds: %q is unknown; allowed: %v", refusal.Clip(string(k)), san.Kinds)
 		}
 	}
 
@@ -342,12 +343,12 @@ func (s *NamesSpec) check() error {
 	badMax := s.Max < 1 || s.Max > maxNames
 	badMin := s.minimum() < 0 || s.minimum() > s.Max
 	if badMax || badMin {
-		return fmt.Errorf("names: min and max must be between 0 and %d", maxNames)
+		return phrase.Errorf("names: min and max must be between 0 and %d", maxNames)
 	}
 
 	for _, r := range slices.Concat(s.Permit, s.Deny) {
 		if !slices.Contains(s.Kinds, r.Kind) {
-			return fmt.Errorf("names: the rule %s is for a kind of name that the profile does not allow", r)
+			return phrase.Errorf("names: the rule %s is for a kind of name that the profile does not allow", r)
 		}
 	}
 
@@ -377,29 +378,24 @@ func (p *Profile) CheckNamesOf(names []san.Name) error {
 	}
 
 	for _, n := range names {
-		var why string
+		var why phrase.Phrase
 		code := refusal.BadName
 		mayBeSID := n.Kind == san.DNS && slices.Contains(p.Names.Kinds, san.SID)
 		switch {
 		case !p.allowsKind(n.Kind):
 			code = refusal.BadCSR
-			why = fmt.Sprintf("it allows no names of kind %s, only %v", n.Kind, p.Names.Kinds)
+			why = phrase.Of("it allows no names of kind %s, only %v", n.Kind, p.Names.Kinds)
 		case n.Wildcard() && !p.Names.Wildcards:
-			why = "it allows no wildcards"
+			why = phrase.Of("it allows no wildcards")
 		case !slices.Contains(p.Names.Kinds, n.Kind): // a SID that csr_extensions copies, for which there can be no rule
 		case mayBeSID && readsAsSID(n):
-			why = "it is a SID, not a host; write sid: before it"
+			why = phrase.Of("it is a SID, not a host; write sid: before it")
 		default:
 			why = p.Names.Refuses(n)
 		}
 
-		if why != "" {
-			return &refusal.Error{
-				Code:    code,
-				Field:   "csr.subjectAltName",
-				Detail:  fmt.Sprintf("profile %s does not allow %q: %s", p.Name, refusal.Clip(n.Value), why),
-				Subject: n,
-			}
+		if !why.IsZero() {
+			return refusal.New(code, "csr.subjectAltName", "profile %s does not allow %q: %s", p.Name, refusal.Clip(n.Value), why).About(n)
 		}
 	}
 

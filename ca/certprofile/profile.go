@@ -23,6 +23,7 @@ import (
 	"chancery/ca/san"
 	"chancery/internal/dn"
 	"chancery/internal/jsondoc"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 	"chancery/templates"
 )
@@ -239,7 +240,7 @@ func (p *Profile) checkWhoGetsIt() (err error) {
 
 	for _, c := range p.Certifies {
 		if !slices.Contains([]Subject{Requests, ClusterKeys, Issuers}, c) {
-			return fmt.Errorf("certifies: %q is unknown; allowed: requests, cluster-keys, issuers", refusal.Clip(string(c)))
+			return phrase.Errorf("certifies: %q is unknown; allowed: requests, cluster-keys, issuers", refusal.Clip(string(c)))
 		}
 	}
 
@@ -255,7 +256,7 @@ func (p *Profile) checkWhoGetsIt() (err error) {
 		p.Purpose, err = audit.ParsePurpose(p.KeyPurpose)
 		getsCertificates := err == nil && slices.Contains(certifiedPurposes, p.Purpose)
 		if !getsCertificates {
-			return fmt.Errorf("key_purpose: keys for %q get no certificates; allowed: code, document, timestamp, ocsp",
+			return phrase.Errorf("key_purpose: keys for %q get no certificates; allowed: code, document, timestamp, ocsp",
 				refusal.Clip(p.KeyPurpose))
 		}
 	}
@@ -266,7 +267,7 @@ func (p *Profile) checkWhoGetsIt() (err error) {
 
 	for _, i := range p.Issuers {
 		if !ValidIssuerName(i) {
-			return fmt.Errorf("issuers: %q is not a valid issuer name", refusal.Clip(i))
+			return phrase.Errorf("issuers: %q is not a valid issuer name", refusal.Clip(i))
 		}
 	}
 
@@ -302,11 +303,11 @@ var knownKeys = []KeyAlgorithm{
 
 func (p *Profile) checkKeys() error {
 	if len(p.Keys) == 0 {
-		return fmt.Errorf("keys: name at least one kind; allowed: %v", knownKeys)
+		return phrase.Errorf("keys: name at least one kind; allowed: %v", knownKeys)
 	}
 	for _, k := range p.Keys {
 		if !slices.Contains(knownKeys, k) {
-			return fmt.Errorf("keys: %q is unknown; allowed: %v", refusal.Clip(string(k)), knownKeys)
+			return phrase.Errorf("keys: %q is unknown; allowed: %v", refusal.Clip(string(k)), knownKeys)
 		}
 	}
 	return nil
@@ -321,7 +322,7 @@ func (p *Profile) checkTimes() error {
 	case p.Validity < Duration(time.Minute):
 		return errors.New("validity: set how long a certificate is valid, at least 1m, e.g. 90d")
 	case p.Backdate > Duration(MaxBackdate) || p.Backdate >= p.Validity:
-		return fmt.Errorf("backdate: it must be at most 1h, and less than the validity")
+		return phrase.Errorf("backdate: it must be at most 1h, and less than the validity")
 	}
 
 	switch p.Revocation {
@@ -333,7 +334,7 @@ func (p *Profile) checkTimes() error {
 			return errors.New("revocation: none is only for end-entity certificates valid for at most 7d")
 		}
 	default:
-		return fmt.Errorf("revocation: %q is unknown; allowed: crl, none, unstated", refusal.Clip(string(p.Revocation)))
+		return phrase.Errorf("revocation: %q is unknown; allowed: crl, none, unstated", refusal.Clip(string(p.Revocation)))
 	}
 
 	return nil
@@ -409,7 +410,7 @@ func (p *Profile) checkExtensions() error {
 		p.SubjectKeyID = keyIDSHA256
 	}
 	if p.SubjectKeyID != keyIDSHA256 && p.SubjectKeyID != keyIDSHA1 {
-		return fmt.Errorf("subject_key_id: %q is unknown; allowed: sha-256, sha-1", refusal.Clip(p.SubjectKeyID))
+		return phrase.Errorf("subject_key_id: %q is unknown; allowed: sha-256, sha-1", refusal.Clip(p.SubjectKeyID))
 	}
 
 	seen := map[string]bool{}
@@ -417,10 +418,10 @@ func (p *Profile) checkExtensions() error {
 		id := asn1.ObjectIdentifier(e.ID)
 		taken := slices.ContainsFunc(Governed, id.Equal) || seen[id.String()]
 		if taken || len(e.Value) == 0 {
-			return fmt.Errorf("extensions: %s has a dedicated profile field, appears twice, or has no value", id)
+			return phrase.Errorf("extensions: %s has a dedicated profile field, appears twice, or has no value", id)
 		}
 		if at, wrong := StrictDER(e.Value); wrong != "" {
-			return fmt.Errorf("extensions: the value of %s is not DER: %s, at byte %d", id, wrong, at)
+			return phrase.Errorf("extensions: the value of %s is not DER: %s, at byte %d", id, wrong, at)
 		}
 		seen[id.String()] = true
 	}
@@ -430,14 +431,14 @@ func (p *Profile) checkExtensions() error {
 		taken := slices.ContainsFunc(Governed, id.Equal) || seen[id.String()]
 		copyable := err == nil && !taken
 		if !copyable {
-			return fmt.Errorf("csr_extensions: %q is not an OID, or is controlled by other profile fields", refusal.Clip(text))
+			return phrase.Errorf("csr_extensions: %q is not an OID, or is controlled by other profile fields", refusal.Clip(text))
 		}
 		p.Copies = append(p.Copies, id)
 	}
 
 	for _, id := range p.Policies {
 		if id.CPS != "" && !isWebAddress(id.CPS) {
-			return fmt.Errorf("policies: cps %q is not an http or https URL of ASCII characters", refusal.Clip(id.CPS))
+			return phrase.Errorf("policies: cps %q is not an http or https URL of ASCII characters", refusal.Clip(id.CPS))
 		}
 	}
 

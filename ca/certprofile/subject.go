@@ -10,6 +10,7 @@ import (
 	"chancery/admin/patterns"
 	"chancery/ca/san"
 	"chancery/internal/dn"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -91,7 +92,7 @@ func (p *Profile) checkSubject() (err error) {
 
 	for _, name := range r.require {
 		if !p.Takes(name) {
-			return fmt.Errorf("subject.require: %s is not among the attributes taken from requests (take)", name)
+			return phrase.Errorf("subject.require: %s is not among the attributes taken from requests (take)", name)
 		}
 	}
 
@@ -106,7 +107,7 @@ func (p *Profile) checkSubject() (err error) {
 		// A CN that only common_name takes is not a conflict. Copies of built-in profiles have that member, and a fixed CN wins.
 		takenByRuleOnly := a.Type == dn.CN && !slices.Contains(s.Take, dn.CN)
 		if p.Takes(a.Type) && !takenByRuleOnly {
-			return fmt.Errorf("subject: %s is both fixed and taken from requests", a.Type)
+			return phrase.Errorf("subject: %s is both fixed and taken from requests", a.Type)
 		}
 		if a.Type == dn.CN {
 			r.take = slices.DeleteFunc(r.take, func(name string) bool { return name == dn.CN })
@@ -260,28 +261,28 @@ func (p *Profile) keepsOrder(taken dn.Name) bool {
 func (p *Profile) checkAttribute(a dn.Attribute) error {
 	field := "csr.subject." + a.Type
 	if why := a.Problem(); why != "" {
-		return refusal.New(refusal.BadCSR, field, "%q cannot be used in a certificate: %s", refusal.Clip(a.Value), why)
+		return refusal.New(refusal.BadCSR, field, "%q cannot be used in a certificate: %s", refusal.Clip(a.Value), phrase.Message(why))
 	}
-	if why := p.refusesAttribute(a); why != "" {
+	if why := p.refusesAttribute(a); !why.IsZero() {
 		return refusal.New(refusal.BadName, field, "profile %s does not allow %q: %s", p.Name, refusal.Clip(a.Value), why)
 	}
 	return nil
 }
 
-// refusesAttribute returns the rule that refuses an attribute, or "".
-func (p *Profile) refusesAttribute(a dn.Attribute) string {
+// refusesAttribute returns the rule that refuses an attribute, if there is one.
+func (p *Profile) refusesAttribute(a dn.Attribute) phrase.Phrase {
 	for _, pattern := range p.subject.deny.Values(a.Type) {
 		if patterns.FinalStar.Match(strings.ToLower(pattern), strings.ToLower(a.Value)) {
-			return "the rule deny " + (a.Type + "=" + pattern)
+			return phrase.Of("the rule deny %s", a.Type+"="+pattern)
 		}
 	}
 
 	permitted := p.subject.permit.Values(a.Type)
 	if len(permitted) > 0 && !patterns.FinalStar.MatchAny(permitted, a.Value) {
-		return "no rule permits it; permitted: " + refusal.Clip(strings.Join(permitted, ", "))
+		return phrase.Of("no rule permits it; permitted: %s", refusal.Clip(strings.Join(permitted, ", ")))
 	}
 	if a.Type != dn.CN || p.Subject.CommonName != AnyText {
-		return ""
+		return phrase.Phrase{}
 	}
 
 	// What remains is a CN that may be any text. Clients may still read it as a name, so the rules for names must not be avoided
@@ -291,7 +292,7 @@ func (p *Profile) refusesAttribute(a dn.Attribute) string {
 	if p.forServers() {
 		// OpenSSL matches w*.example with www.example.
 		if strings.Contains(san.AsHost(a.Value), "*") && !n.Wildcard() {
-			return "clients would take it for a wildcard"
+			return phrase.Of("clients would take it for a wildcard")
 		}
 
 		// Clients also compare their host with a text that is not a valid name.
@@ -303,7 +304,7 @@ func (p *Profile) refusesAttribute(a dn.Attribute) string {
 
 	// Outside the certificate of a server, a CN like jane.doe is not a host.
 	if !isName || n.Kind == san.DNS {
-		return ""
+		return phrase.Phrase{}
 	}
 	return p.Names.refusesByKind(n)
 }
@@ -311,26 +312,26 @@ func (p *Profile) refusesAttribute(a dn.Attribute) string {
 // dottedHost matches what clients can compare with a host of several labels, valid or not.
 var dottedHost = regexp.MustCompile(`^[\w*-]+(\.[\w*-]*)+$`)
 
-// refusesAsHost returns the rule that refuses the CN of a server, or "". Clients take it for the host or address if the
+// refusesAsHost returns the rule that refuses the CN of a server, if there is one. Clients take it for the host or address if the
 // certificate has no such names, so the rules for names must not be avoided that way.
-func (p *Profile) refusesAsHost(cn string) string {
+func (p *Profile) refusesAsHost(cn string) phrase.Phrase {
 	if n, ok := san.AddressIn(cn); ok {
 		why := p.Names.Refuses(n)
 		if len(p.Names.Kinds) > 0 && !p.allowsKind(san.IP) {
-			why = fmt.Sprintf("it allows no names of kind %s, only %v", n.Kind, p.Names.Kinds)
+			why = phrase.Of("it allows no names of kind %s, only %v", n.Kind, p.Names.Kinds)
 		}
-		if why == "" {
-			return ""
+		if why.IsZero() {
+			return phrase.Phrase{}
 		}
-		return fmt.Sprintf("clients read it as the address %s: %s", n.Value, why)
+		return phrase.Of("clients read it as the address %s: %s", n.Value, why)
 	}
 
 	host := strings.ToLower(strings.TrimSuffix(cn, "."))
 	switch {
 	case !dottedHost.MatchString(host):
-		return ""
+		return phrase.Phrase{}
 	case strings.Contains(host, "*") && !p.Names.Wildcards:
-		return "it allows no wildcards"
+		return phrase.Of("it allows no wildcards")
 	}
 
 	return p.Names.Refuses(san.Name{Kind: san.DNS, Value: host})

@@ -6,6 +6,7 @@ import (
 
 	"chancery/admin/patterns"
 	"chancery/ca/san"
+	"chancery/internal/phrase"
 )
 
 // within reports whether every name of a rule is in outer too. Both are rules that a certificate can have, and two such rules are
@@ -26,21 +27,21 @@ func (r NameRule) within(outer NameRule) bool {
 
 func (r NameRule) withinAny(rules []NameRule) bool { return slices.ContainsFunc(rules, r.within) }
 
-// RefusesAll returns the rule by which the constraints of a certificate refuse every name of r, or "".
-func (c *Constraints) RefusesAll(r NameRule) string {
+// RefusesAll returns the rule by which the constraints of a certificate refuse every name of r, if there is one.
+func (c *Constraints) RefusesAll(r NameRule) phrase.Phrase {
 	if c == nil {
-		return ""
+		return phrase.Phrase{}
 	}
 	if at := slices.IndexFunc(c.Deny, r.within); at >= 0 {
-		return "the rule deny " + c.Deny[at].String()
+		return phrase.Of("the rule deny %s", c.Deny[at].String())
 	}
 
 	permit := slices.DeleteFunc(slices.Clone(c.Permit), func(p NameRule) bool { return p.Kind != r.Kind })
 	if len(permit) > 0 && !slices.ContainsFunc(permit, func(p NameRule) bool { return r.within(p) || p.within(r) }) {
-		return "no rule permits it; permitted: " + listRules(permit)
+		return phrase.Of("no rule permits it; permitted: %s", listRules(permit))
 	}
 
-	return ""
+	return phrase.Phrase{}
 }
 
 // Limits are what officers allow a CA whose key is elsewhere.
@@ -71,7 +72,7 @@ func (l Limits) Beyond(was Limits) Widening {
 	// What was denied is newly allowed unless the new limits refuse all of it, by either of their lists.
 	now := Constraints{Permit: permit, Deny: deny}
 	for _, r := range readRules(was.Deny) {
-		if now.RefusesAll(r) == "" {
+		if now.RefusesAll(r).IsZero() {
 			w.Names = append(w.Names, r.String())
 		}
 	}

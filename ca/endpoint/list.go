@@ -8,7 +8,6 @@ package endpoint
 import (
 	"bytes"
 	"cmp"
-	"fmt"
 	"io"
 	"net"
 	"net/netip"
@@ -19,6 +18,7 @@ import (
 
 	"chancery/audit"
 	"chancery/ca/san"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 	"chancery/internal/textfile"
 )
@@ -59,7 +59,7 @@ func Parse(text []byte) (out []Endpoint, err error) {
 
 		e, ok := parseLine(words)
 		if !ok {
-			return nil, fmt.Errorf(
+			return nil, phrase.Errorf(
 				"line %d: %q is not HOST:PORT; write e.g. www.example.internal:443, or [fd00::1]:443 www.example.internal",
 				number, refusal.Clip(strings.TrimSpace(line)))
 		}
@@ -68,7 +68,7 @@ func Parse(text []byte) (out []Endpoint, err error) {
 			out = append(out, e)
 		}
 		if len(out) > MaxListed {
-			return nil, fmt.Errorf("line %d: a list can have at most %d endpoints", number, MaxListed)
+			return nil, phrase.Errorf("line %d: a list can have at most %d endpoints", number, MaxListed)
 		}
 	}
 

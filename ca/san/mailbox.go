@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -16,7 +17,7 @@ const MaxURI = 1024
 // the local part is unchanged.
 func parseMailbox(s string) (Name, error) {
 	bad := func(why string) (Name, error) {
-		return Name{}, refusal.New(refusal.BadName, "name", "%q is not an email address: %s", refusal.Clip(s), why)
+		return Name{}, refusal.New(refusal.BadName, "name", "%q is not an email address: %s", refusal.Clip(s), phrase.Message(why))
 	}
 	local, host, ok := strings.Cut(s, "@")
 	validLength := len(local) >= 1 && len(local) <= 64
@@ -62,7 +63,8 @@ var usualPorts = map[string]string{"http": "80", "https": "443"}
 // fragments are refused, as parsers disagree about them; so is a comma, which separates names in lists.
 func parseURI(s string, underscores bool) (Name, error) {
 	bad := func(why string) (Name, error) {
-		return Name{}, refusal.New(refusal.BadName, "name", "%q is not a URI that a certificate can have: %s", refusal.Clip(s), why)
+		return Name{}, refusal.New(refusal.BadName, "name", "%q is not a URI that a certificate can have: %s", refusal.Clip(s),
+			phrase.Message(why))
 	}
 	if len(s) > MaxURI {
 		return bad("it has more than 1,024 characters")

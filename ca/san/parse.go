@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/net/idna"
 
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -66,7 +67,7 @@ func DNSName(s string) (string, error) { return dnsName(s, false) }
 // dnsName checks a host or a wildcard, and returns it in lower case. underscores says whether it may have any.
 func dnsName(s string, underscores bool) (string, error) {
 	bad := func(why string) (string, error) {
-		return "", refusal.New(refusal.BadName, "name", "%q is not a DNS name: %s", refusal.Clip(s), why)
+		return "", refusal.New(refusal.BadName, "name", "%q is not a DNS name: %s", refusal.Clip(s), phrase.Message(why))
 	}
 	if len(s) == 0 || len(s) > 253 {
 		return bad("it must have 1 to 253 characters (RFC 1035 §2.3.4)")

@@ -55,7 +55,7 @@ func describeOffer(p connect.Parameters) request.Description {
 
 	provisioner, err := Read(p.Name, p.Provisioner)
 	if err != nil {
-		d.Notes = []request.Row{request.Warning("this version cannot read the provisioner: %s", phrase.Message(err.Error()))}
+		d.Notes = []request.Row{request.Warning("this version cannot read the provisioner: %s", err)}
 		return d
 	}
 

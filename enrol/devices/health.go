@@ -12,6 +12,7 @@ import (
 	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 	"chancery/internal/event"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -95,9 +96,9 @@ func (h health) lapsedDevices(ctx context.Context, setup *healthcheck.Setup) (al
 
 		all = append(all, healthcheck.Finding{
 			Kind: Lapsed, Severity: healthcheck.Broken, Subject: routeName(p),
-			Text: healthcheck.Say("Devices of %s whose certificates have expired: %d, among them %s",
+			Text: phrase.Of("Devices of %s whose certificates have expired: %d, among them %s",
 				routeName(p), count, audit.Text(strings.Join(first, ", "), 500)),
-			Remedy: healthcheck.Say(
+			Remedy: phrase.Of(
 				"Enrol them again, and revoke the certificates of those that are gone, or dismiss them in the console: %s",
 				"chancery cert list state:lapsed"),
 		})
@@ -195,24 +196,24 @@ func (h health) checkSCEP(ctx context.Context, setup *healthcheck.Setup, p *Prov
 	return nil
 }
 
-// remedyOf says what to do about the error of a route, or returns "" if correcting the policy is all that it takes.
-func remedyOf(err error) string {
+// remedyOf says what to do about the error of a route, or nothing if correcting the policy is all that it takes.
+func remedyOf(err error) phrase.Phrase {
 	switch {
 	case errors.Is(err, errRAKey):
-		return healthcheck.Say("Generate another key, and name it as scep.key in the provisioner: %s",
+		return phrase.Of("Generate another key, and name it as scep.key in the provisioner: %s",
 			"chancery key create NAME --purpose envelope")
 	case !errors.Is(err, intune.ErrUnavailable):
-		return ""
+		return phrase.Phrase{}
 	case errors.Is(err, intune.ErrSecret):
-		return healthcheck.Say("Give this node the application's client secret, in the setting enrol.intune_secrets")
+		return phrase.Of("Give this node the application's client secret, in the setting enrol.intune_secrets")
 	case errors.Is(err, intune.ErrOutage):
-		return healthcheck.Say("Check that this node can reach Microsoft's services, and that they are up")
+		return phrase.Of("Check that this node can reach Microsoft's services, and that they are up")
 	case errors.Is(err, intune.ErrLogin):
-		return healthcheck.Say(
+		return phrase.Of(
 			"Compare the secret in enrol.intune_secrets, and the policy's tenant and client_id, with the application in Entra ID")
 	}
 
-	return healthcheck.Say(
+	return phrase.Of(
 		"In Entra ID, check the application's permissions, an administrator's consent to them, and the licence for Intune")
 }
 
@@ -223,8 +224,8 @@ func (names withoutListener) evaluate(*healthcheck.Present) (v healthcheck.Verdi
 	for _, name := range names {
 		v.Add(healthcheck.Finding{
 			Kind: NoESTListener, Severity: healthcheck.Warning, Subject: name,
-			Text:   healthcheck.Say("The devices of %s cannot show a certificate by EST, so they cannot renew", name),
-			Remedy: healthcheck.Say("Add the setting listen.est and restart the server"),
+			Text:   phrase.Of("The devices of %s cannot show a certificate by EST, so they cannot renew", name),
+			Remedy: phrase.Of("Add the setting listen.est and restart the server"),
 		})
 	}
 	return v

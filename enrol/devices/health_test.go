@@ -36,7 +36,7 @@ func TestEachFailureOfIntuneHasItsRemedy(t *testing.T) {
 		client := intune.Client{HTTP: await.Client, Secret: func(string) (string, error) { return c.secret, c.unread }}
 		app := intune.Settings{Tenant: fakeintune.Tenant, ClientID: fakeintune.ClientID, LoginURL: c.login, GraphURL: c.graph}
 		err := fmt.Errorf("%w: %w", intune.ErrUnavailable, client.Check(t.Context(), app))
-		if remedy := remedyOf(err); !strings.Contains(err.Error(), c.text) || !strings.Contains(remedy, c.remedy) {
+		if remedy := remedyOf(err); !strings.Contains(err.Error(), c.text) || !strings.Contains(remedy.String(), c.remedy) {
 			t.Errorf("%v: %s; want %q with the remedy %q", err, remedy, c.text, c.remedy)
 		}
 	}

@@ -70,10 +70,10 @@ func staysStopped(r *feature.Review, next *Provisioner) bool {
 
 // warnOfPolicies says what a change means for devices.
 func (s *Service) warnOfPolicies(_ context.Context, r *feature.Review, _ admin.Principal) (feature.Warnings, error) {
-	var warnings []string
+	var warnings []phrase.Phrase
 	for _, c := range r.Changes {
 		if c.Kind == PolicyKind && c.Document == nil {
-			warnings = append(warnings, fmt.Sprintf("the devices of provisioner %s could no longer enrol or renew", c.Name))
+			warnings = append(warnings, phrase.Of("the devices of provisioner %s could no longer enrol or renew", c.Name))
 		}
 	}
 
@@ -82,14 +82,14 @@ func (s *Service) warnOfPolicies(_ context.Context, r *feature.Review, _ admin.P
 			warnings = append(warnings, p.Warnings()...)
 			warnings = append(warnings, feature.UnusableRoots(p.Name, p.Roots(), time.Now())...)
 			if p.TakesClientCertificates() && !s.cfg.ESTListener {
-				warnings = append(warnings, fmt.Sprintf(
+				warnings = append(warnings, phrase.Of(
 					"provisioner %s takes no certificates by EST, so no device renews, until the server has the setting listen.est",
 					p.Name))
 			}
 
 			if _, exists := r.Key(p.SCEP.Key); p.Serves(SCEP) && !exists {
 				warnings = append(warnings,
-					fmt.Sprintf("provisioner %s serves SCEP once there is a key %s of the purpose envelope", p.Name, p.SCEP.Key))
+					phrase.Of("provisioner %s serves SCEP once there is a key %s of the purpose envelope", p.Name, p.SCEP.Key))
 			}
 
 			continue
@@ -97,7 +97,7 @@ func (s *Service) warnOfPolicies(_ context.Context, r *feature.Review, _ admin.P
 
 		err := r.CheckRoute(r.After, p.Profile, p.Issuer, p.CheckProfile)
 		if err != nil && r.CheckRoute(r.Before, p.Profile, p.Issuer, p.CheckProfile) == nil {
-			warnings = append(warnings, fmt.Sprintf("provisioner %s would refuse every device: %v", p.Name, err))
+			warnings = append(warnings, phrase.Of("provisioner %s would refuse every device: %v", p.Name, err))
 		}
 	}
 	return feature.Warnings{Access: warnings}, nil

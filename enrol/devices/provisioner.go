@@ -16,6 +16,7 @@ import (
 	"chancery/enrol/namerules"
 	"chancery/hsmstore"
 	"chancery/internal/jsondoc"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -410,27 +411,25 @@ func ProvisionersOf(set *policy.Set, dev bool) (all []*Provisioner) {
 }
 
 // Warnings says what officers should know before they approve a provisioner.
-func (p *Provisioner) Warnings() (all []string) {
-	add := func(format string, args ...any) {
-		all = append(all, "provisioner "+p.Name+" "+fmt.Sprintf(format, args...))
-	}
+func (p *Provisioner) Warnings() (all []phrase.Phrase) {
+	add := func(what phrase.Phrase) { all = append(all, phrase.Of("provisioner %s %s", p.Name, what)) }
 	names := strings.Join(p.Names, ", ")
 	if p.Intune != nil {
-		add("gives %s to whatever the Intune tenant %s confirms, and sends its client secret to %s",
-			names, p.Intune.Tenant, p.Intune.Login())
+		add(phrase.Of("gives %s to whatever the Intune tenant %s confirms, and sends its client secret to %s",
+			names, p.Intune.Tenant, p.Intune.Login()))
 	}
 	if p.Jamf != nil {
-		add("lets %s choose who gets %s", strings.Join(p.Jamf.Requesters, ", "), strings.Join(p.Jamf.Names, ", "))
+		add(phrase.Of("lets %s choose who gets %s", strings.Join(p.Jamf.Requesters, ", "), strings.Join(p.Jamf.Names, ", ")))
 	}
 
 	for _, m := range p.Manufacturers {
 		if workload.Matches(m.Serials, "") {
-			add("enrols every device that its manufacturer ever made, no matter who owns it")
+			add(phrase.Of("enrols every device that its manufacturer ever made, no matter who owns it"))
 		}
 	}
 
 	if p.SCEP.AllowDES {
-		add("accepts single DES, which hides a password from eavesdroppers for hours at most")
+		add(phrase.Of("accepts single DES, which hides a password from eavesdroppers for hours at most"))
 	}
 
 	return all

@@ -10,6 +10,7 @@ import (
 	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 	"chancery/internal/event"
+	"chancery/internal/phrase"
 )
 
 // LoginFails reports that a workload login cannot fetch the public keys of its identity provider. See
@@ -103,8 +104,8 @@ func (logins failingLogins) evaluate(*healthcheck.Present) (v healthcheck.Verdic
 	for _, name := range slices.Sorted(maps.Keys(logins)) {
 		v.Add(healthcheck.Finding{
 			Kind: LoginFails, Severity: healthcheck.Broken, Subject: name,
-			Text:   healthcheck.Say("The login %s cannot get the keys of its issuer: %s", name, logins[name]),
-			Remedy: healthcheck.Say("Check that the issuer answers, and may be reached. Otherwise paste its keys into the login's policy"),
+			Text:   phrase.Of("The login %s cannot get the keys of its issuer: %s", name, logins[name]),
+			Remedy: phrase.Of("Check that the issuer answers, and may be reached. Otherwise paste its keys into the login's policy"),
 			Public: "a login of programs cannot get the keys of its issuer",
 		})
 	}

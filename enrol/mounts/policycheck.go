@@ -163,11 +163,11 @@ func checkRole(r *feature.Review, set *policy.Set, m *Mount, role *Role) error {
 
 // warnOfPolicies says whom a change affects, among the programs that log in or ask a mount.
 func warnOfPolicies(_ context.Context, r *feature.Review, _ admin.Principal) (feature.Warnings, error) {
-	var warnings []string
+	var warnings []phrase.Phrase
 	logins := workload.LoginsOf(r.After)
 	for _, old := range workload.LoginsOf(r.Before) {
 		for _, role := range old.EndedBy(logins) {
-			warnings = append(warnings, fmt.Sprintf("the tokens of role %s of login %s would become invalid at once", role, old.Name))
+			warnings = append(warnings, phrase.Of("the tokens of role %s of login %s would become invalid at once", role, old.Name))
 		}
 	}
 
@@ -182,15 +182,15 @@ func warnOfPolicies(_ context.Context, r *feature.Review, _ admin.Principal) (fe
 		for _, name := range m.RoleNames() {
 			role := m.Roles[name]
 			if err := checkRole(r, r.After, m, role); err != nil && checkRole(r, r.Before, m, role) == nil {
-				warnings = append(warnings, fmt.Sprintf("role %s of mount %s would refuse every request: %v", name, m.Name, err))
+				warnings = append(warnings, phrase.Of("role %s of mount %s would refuse every request: %v", name, m.Name, err))
 			}
 			if why := unreachable(role, logins); why != "" && (changed || unreachable(role, workload.LoginsOf(r.Before)) == "") {
-				warnings = append(warnings, fmt.Sprintf("role %s of mount %s: %s", name, m.Name, why))
+				warnings = append(warnings, phrase.Of("role %s of mount %s: %s", name, m.Name, why))
 			}
 		}
 
 		if i := m.Intermediate; i != nil && changed {
-			warnings = append(warnings, fmt.Sprintf(
+			warnings = append(warnings, phrase.Of(
 				"mount %s gives CAs for %s to %s without a vote; what they sign is not in the audit log",
 				m.Name, strings.Join(i.Permit, ", "), strings.Join(i.Requesters, ", ")))
 		}

@@ -51,7 +51,7 @@ func Refuse(field, format string, args ...any) error {
 	// The user has filled in a form and has seen no document, so the refusal of a policy loses its prefix "document: ".
 	for i, arg := range args {
 		if refused, ok := arg.(*refusal.Error); ok && refused.Field == "document" {
-			args[i] = refused.Detail
+			args[i] = refused.Phrase()
 		}
 	}
 	return refusal.New(refusal.BadProposal, field, format, args...)
@@ -82,7 +82,7 @@ func (p *Plan) TakeProvisioner() error {
 	case refused != nil && refused.Field == "name":
 		return Refuse("name", "%v", err)
 	case refused != nil:
-		return Refuse("provisioner", "%s", refused.Detail)
+		return Refuse("provisioner", "%s", refused.Phrase())
 	case err != nil:
 		return err
 	}

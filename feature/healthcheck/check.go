@@ -19,6 +19,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/hsmstore"
 	"chancery/hsmstore/batching"
+	"chancery/internal/phrase"
 )
 
 // Check is a feature's part in the health of a server. Each function may be nil.
@@ -74,7 +75,7 @@ type Present struct {
 	Unsynchronized bool              // no time service sets the clock
 	Resting        map[string]bool   // the versions of keys that are not current, each with whether it is retired
 	LeftOut        map[string]string // the keys that no backup can hold, and why
-	BackupRemedy   string            // the next step towards a new backup
+	BackupRemedy   phrase.Phrase     // the next step towards a new backup
 
 	// Key returns nil if there is no key of that name.
 	Key func(name string) *hsmstore.KeyInfo

@@ -1,10 +1,10 @@
 package healthcheck
 
 import (
-	"fmt"
 	"time"
 
 	"chancery/internal/event"
+	"chancery/internal/phrase"
 )
 
 // Horizon is how long before an end it is announced, at the latest.
@@ -55,13 +55,13 @@ type Kind struct {
 type Finding struct {
 	Kind     *Kind
 	Severity Severity
-	Subject  string    // name of an issuer, key, HSM and so on; it stays the same while the finding lasts
-	Text     string    // what the finding means for users, and why
-	Remedy   string    // the command, where there is one
-	Affects  []string  // profiles and provisioners
-	Ends     time.Time // the deadline, if there is one
-	// Public is the text that anonymous callers read instead of Text; "": nothing. It may say what certificates, CRLs and failing requests
-	// show anyway. It must not help an attacker: no names of programs or HSMs, and nothing about backups.
+	Subject  string        // name of an issuer, key, HSM and so on; it stays the same while the finding lasts
+	Text     phrase.Phrase // what the finding means for users, and why
+	Remedy   phrase.Phrase // the command, where there is one
+	Affects  []string      // profiles and provisioners
+	Ends     time.Time     // the deadline, if there is one
+	// Public is the English that anonymous callers of the API read instead of Text; "": nothing. It may say what certificates, CRLs and
+	// failing requests show anyway. It must not help an attacker: no names of programs or HSMs, and nothing about backups.
 	Public string
 
 	// Part is set if this node can sign nothing because of it, so that a load balancer should pass it by: ledger, ca or hsm.
@@ -88,7 +88,7 @@ type End struct {
 
 // Obstacle is why something cannot sign, with the remedy.
 type Obstacle struct {
-	Why, Remedy string
+	Why, Remedy phrase.Phrase
 	Offline     bool  // its key waits for officers, as it is meant to
 	Err         error // for [Finding.Err], if the obstacle is an outage that may have its own finding
 
@@ -110,9 +110,6 @@ var KeyStopped = &Kind{Name: "key-stopped", Job: Keys, Event: event.KeyStopped}
 
 // SomeKey is all that anonymous callers learn about a key that cannot be used.
 const SomeKey = "a key cannot be used"
-
-// Say formats a text for users. The console translates these, and a test finds them by this name.
-func Say(format string, args ...any) string { return fmt.Sprintf(format, args...) }
 
 // Date formats a time for the text of a finding.
 func Date(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }

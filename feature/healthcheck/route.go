@@ -8,6 +8,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/internal/phrase"
 )
 
 // Route leads from a profile, or from a policy with one of its profiles, to the issuer or key that signs.
@@ -24,8 +25,8 @@ type Route struct {
 	Shipped  bool      // the profile or policy is as it came with the program
 	InUse    bool      // the route is shipped and fails, and certificates that it issued are still valid
 
-	Err    error  // why policy, profile and issuer do not fit together
-	Remedy string // for Err; "": the policy must be corrected
+	Err    error         // why policy, profile and issuer do not fit together
+	Remedy phrase.Phrase // for Err; zero: the policy must be corrected
 }
 
 // Route follows a profile, which must fit a policy, to the issuer that signs in the place of the named one. The caller names the policy.

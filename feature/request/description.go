@@ -72,10 +72,10 @@ func Warning(form phrase.Form, values ...any) Row {
 	return Row{Value: phrase.Of(form, values...), IsWarning: true}
 }
 
-// Warnings returns a warning for each finished text.
-func Warnings(texts ...string) (rows []Row) {
-	for _, text := range texts {
-		rows = append(rows, Warning("%s", phrase.Message(text)))
+// Warnings returns a warning for each phrase.
+func Warnings(phrases ...phrase.Phrase) (rows []Row) {
+	for _, p := range phrases {
+		rows = append(rows, Row{Value: p, IsWarning: true})
 	}
 	return rows
 }

@@ -26,6 +26,8 @@ type Diagnosis struct {
 	HSM   string          `json:"member"`
 	OK    bool            `json:"ok"`
 	Steps []protocol.Step `json:"steps"`
+
+	hints *strings.Replacer
 }
 
 // Trouble returns the first failure; ok is false if there is none.
@@ -94,6 +96,7 @@ const (
 // examine runs the checks in a child process, and relies only on what it reports.
 func examine(ctx context.Context, m hsmconfig.HSM, o Options, t task) (d Diagnosis, facts protocol.Facts) {
 	d.HSM = m.Name
+	d.hints = hints(m)
 	if m.Signer.IsRemote() {
 		d.Steps = []protocol.Step{{
 			Name:   "signer",
@@ -167,7 +170,7 @@ func examine(ctx context.Context, m hsmconfig.HSM, o Options, t task) (d Diagnos
 	defer p.Stop()
 	defer context.AfterFunc(ctx, p.Kill)()
 
-	e := examination{proc: p, timeout: o.Timeout, hints: hints(m), Diagnosis: d, progress: o.report}
+	e := examination{proc: p, timeout: o.Timeout, Diagnosis: d, progress: o.report}
 	if e.timeout == 0 {
 		e.timeout = doctorTimeout
 	}
@@ -203,10 +206,10 @@ func (e *examination) correctAdviceOnPIN(s *protocol.Step, inShares, behindSigne
 	switch {
 	case inShares:
 		s.Cause = "an offline HSM has no PIN on this machine"
-		s.Next = e.hints.Replace(protocol.NextDoctor + " --no-login")
+		e.advise(s, protocol.NextDoctor+" --no-login")
 	case behindSigner:
-		s.Next = e.hints.Replace("put the PIN in the file that pin: of HSM MEMBER names, with mode 0600 and not owned by the server's " +
-			"user, then sudo " + protocol.NextDoctor)
+		e.advise(s, "put the PIN in the file that pin: of HSM MEMBER names, with mode 0600 and not owned by the server's "+
+			"user, then sudo "+protocol.NextDoctor)
 	}
 }
 
@@ -216,7 +219,6 @@ type examination struct {
 	Diagnosis
 	proc    *process.Process
 	timeout time.Duration
-	hints   *strings.Replacer
 	current protocol.Announcement // the call that the child is making
 	facts   protocol.Facts
 }
@@ -244,7 +246,7 @@ func (e *examination) follow(ctx context.Context, req protocol.ExamineRequest) *
 		case protocol.OpStep:
 			var s protocol.Step
 			err = json.Unmarshal(f.Payload, &s)
-			s.Next = e.hints.Replace(s.Next)
+			e.advise(&s, s.Next)
 			e.Steps = append(e.Steps, s)
 		case protocol.OpFacts:
 			e.facts = protocol.Facts{}
@@ -264,7 +266,7 @@ func (e *examination) follow(ctx context.Context, req protocol.ExamineRequest) *
 			Code:   "INTERRUPTED",
 			Detail: "the check was terminated by " + ctx.Err().Error(),
 			Cause:  "someone terminated it",
-			Next:   e.hints.Replace(protocol.NextDoctor),
+			Next:   e.Fill(protocol.NextDoctor),
 		}
 	}
 
@@ -276,7 +278,8 @@ var goSignal = regexp.MustCompile(`SIG(SEGV|BUS|ABRT|ILL|FPE|TRAP|SYS|STKFLT|QUI
 
 // crashStep kills the child, and describes the call in which it hung or crashed. err is why reading from it failed.
 func (e *examination) crashStep(err error) *protocol.Step {
-	s := &protocol.Step{Name: e.current.Step, Call: e.current.Call, Next: e.hints.Replace(protocol.NextReport)}
+	s := &protocol.Step{Name: e.current.Step, Call: e.current.Call}
+	e.advise(s, protocol.NextReport)
 	if s.Name == "" {
 		s.Name = "child process"
 	}
@@ -292,7 +295,7 @@ func (e *examination) crashStep(err error) *protocol.Step {
 		s.Code = "HANG"
 		s.Detail = fmt.Sprintf("the module did not return from %s in time", e.current.Call)
 		s.Cause = "the HSM or its connection does not respond, or the module is faulty"
-		s.Next = e.hints.Replace("check power and network of the HSM and its client service, then " + protocol.NextDoctor +
+		e.advise(s, "check power and network of the HSM and its client service, then "+protocol.NextDoctor+
 			"; give a slow HSM more time with --timeout")
 		return s
 	case e.current.Call == "":
@@ -315,6 +318,20 @@ func (e *examination) crashStep(err error) *protocol.Step {
 	s.Detail = fmt.Sprintf("the module crashed in %s (%s)", e.current.Call, how)
 	s.Cause = "a fault in the module, or a version mismatch among its files or libraries"
 	return s
+}
+
+// advise sets the next step after a failure.
+func (e *examination) advise(s *protocol.Step, advice string) {
+	s.Advice = advice
+	s.Next = e.Fill(advice)
+}
+
+// Fill completes a [protocol.Step.Advice], or its translation, with the names of the HSM.
+func (d Diagnosis) Fill(advice string) string {
+	if d.hints == nil {
+		return advice
+	}
+	return d.hints.Replace(advice)
 }
 
 // hints fills in the placeholders of suggested commands.

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"chancery/hsmstore/device"
+	"chancery/internal/phrase"
 )
 
 // DeviceSettings are what the configuration says about the device behind an HSM. Every child process gets them.
@@ -47,19 +48,19 @@ func LeftOut(without []string) []string {
 }
 
 // Remedy says what to do about the error that keeps an HSM down.
-func Remedy(hsm string, err error) string {
-	what := "check the HSM, its network and its client service"
+func Remedy(hsm string, err error) phrase.Phrase {
+	what := phrase.Of("check the HSM, its network and its client service")
 	switch {
 	case errors.Is(err, ErrSigner):
-		what = "start the service chancery-hsm, and read its log"
+		what = phrase.Of("start the service chancery-hsm, and read its log")
 	case errors.Is(err, ErrForeign):
-		what = "reconnect or restore the enrolled token"
+		what = phrase.Of("reconnect or restore the enrolled token")
 	case errors.Is(err, ErrToken):
-		what = "reconnect the HSM or restore its token"
+		what = phrase.Of("reconnect the HSM or restore its token")
 	case errors.Is(err, ErrModule):
-		what = "repair the PKCS#11 module"
+		what = phrase.Of("repair the PKCS#11 module")
 	}
-	return what + "; the HSM then returns automatically. For details: chancery doctor --hsm " + hsm
+	return phrase.Of("%s; the HSM then returns automatically. For details: chancery doctor --hsm %s", what, hsm)
 }
 
 // GivenUp returns the protections that a key's list of attributes records as left out.

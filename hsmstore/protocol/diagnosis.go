@@ -69,6 +69,9 @@ type Step struct {
 	Detail  string `json:"detail,omitempty"`
 	Cause   string `json:"cause,omitempty"` // of a failure: the likely one
 	Next    string `json:"next,omitempty"`  // of a failure: the next command
+
+	// Advice is Next with its placeholders, which is the key of its translations.
+	Advice string `json:"-"`
 }
 
 // StepCleanUp names the last step of a qualification, in which a new process looks for throwaway keys on the token and destroys them.

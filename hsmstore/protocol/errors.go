@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"chancery/admin/quorum"
+	"chancery/internal/phrase"
 )
 
 // ErrUnavailable means that no HSM that holds the key can sign now, and that the caller may try later. If hsmstore.Key.Begin returns it, no
@@ -66,7 +67,7 @@ var ErrNoKeeper = errors.New("the process that kept its PIN has exited")
 var ErrStanding = errors.New("not allowed in the current state")
 
 // ErrRetired means that the keys have moved to another cluster.
-var ErrRetired = fmt.Errorf(
+var ErrRetired = phrase.Errorf(
 	"%w: the officers retired this cluster: its keys have moved to another one, and nothing is signed here any more", ErrUnavailable)
 
 // ErrAbsent means that the token holds no such object.
@@ -74,7 +75,7 @@ var ErrAbsent = errors.New("the token has no such object")
 
 // DeviceSOError refuses to change or split the SO PIN of an HSM whose SO logs in at the device, and so has no PIN.
 func DeviceSOError(hsm string) error {
-	return fmt.Errorf(
+	return phrase.Errorf(
 		"%w: HSM %s: its SO logs in through the vendor's quorum at the device (so_pin: device), so there is no SO PIN to change or "+
 			"split; change who belongs to the quorum with the vendor's tools", ErrStanding, hsm)
 }

@@ -11,6 +11,7 @@ import (
 	"chancery/admin/quorum"
 	"chancery/audit/logformat"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/phrase"
 )
 
 // CmdExport takes an [Export] and returns an [Exported].
@@ -63,7 +64,7 @@ func (e Export) Check() (modulus []byte, err error) {
 	symmetric := e.Key.Purpose == logformat.PurposeSecret || e.Key.Purpose == logformat.PurposeEncryption
 	switch {
 	case ofCA && !e.CAKeys:
-		return nil, fmt.Errorf("name: key %s is for %s and never leaves the HSMs, unless the server has hsm.export_ca_keys: true",
+		return nil, phrase.Errorf("name: key %s is for %s and never leaves the HSMs, unless the server has hsm.export_ca_keys: true",
 			e.Key.Name, e.Key.Purpose)
 	case !ofCA && !slices.Contains(userPurposes, e.Key.Purpose):
 		return nil, fmt.Errorf("name: key %s is for %s and never leaves the HSMs", e.Key.Name, e.Key.Purpose)

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"chancery/hsmstore/softhsm/distro"
+	"chancery/internal/phrase"
 	"chancery/internal/safefile"
 )
 
@@ -20,21 +21,21 @@ func CheckModule(path string) error {
 		return missingSoftHSM(err)
 	}
 	if err != nil {
-		return fmt.Errorf("%w: %v; install the module or correct its path", ErrModule, err)
+		return phrase.Errorf("%w: %v; install the module or correct its path", ErrModule, err)
 	}
 	if !st.Mode().IsRegular() {
-		return fmt.Errorf("%w: %s is not a regular file", ErrModule, path)
+		return phrase.Errorf("%w: %s is not a regular file", ErrModule, path)
 	}
 
 	uid, gid, ok := safefile.Owner(st)
 	if !ok || !isRootOrSelf(uid) {
-		return fmt.Errorf("%w: %s is not owned by root; chown it", ErrModule, path)
+		return phrase.Errorf("%w: %s is not owned by root; chown it", ErrModule, path)
 	}
 
 	worldWritable := st.Mode().Perm()&0o002 != 0
 	writableByOtherGroup := st.Mode().Perm()&0o020 != 0 && gid != 0
 	if worldWritable || writableByOtherGroup {
-		return fmt.Errorf("%w: %s can be written by others (mode %04o); chmod it to 0644", ErrModule, path, st.Mode().Perm())
+		return phrase.Errorf("%w: %s can be written by others (mode %04o); chmod it to 0644", ErrModule, path, st.Mode().Perm())
 	}
 
 	// Anyone who can write to a folder can replace a file or a link in it. So the folders of both the path and its target are
@@ -53,9 +54,9 @@ func CheckModule(path string) error {
 // missingSoftHSM names the installed module, because a configuration may have been written for another distribution.
 func missingSoftHSM(cause error) error {
 	if module, installed := distro.Module(); installed {
-		return fmt.Errorf("%w: %v; SoftHSM is installed at %s, so specify that path in the configuration file", ErrModule, cause, module)
+		return phrase.Errorf("%w: %v; SoftHSM is installed at %s, so specify that path in the configuration file", ErrModule, cause, module)
 	}
-	return fmt.Errorf("%w: %v; SoftHSM is not installed; run %s", ErrModule, cause, distro.InstallCommands)
+	return phrase.Errorf("%w: %v; SoftHSM is not installed; run %s", ErrModule, cause, distro.InstallCommands)
 }
 
 func isRootOrSelf(uid uint32) bool { return uid == 0 || int(uid) == os.Getuid() }
@@ -74,7 +75,7 @@ func checkFolders(dir string) error {
 			return fmt.Errorf("%w: %v", ErrModule, err)
 		}
 		if st.Mode().Perm()&0o002 != 0 && st.Mode()&os.ModeSticky == 0 {
-			return fmt.Errorf("%w: anyone can write to the folder %s of the module (mode %04o); chmod it to 0755",
+			return phrase.Errorf("%w: anyone can write to the folder %s of the module (mode %04o); chmod it to 0755",
 				ErrModule, dir, st.Mode().Perm())
 		}
 

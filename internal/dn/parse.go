@@ -9,6 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -33,7 +34,7 @@ var (
 // A separator that no attribute follows is part of the value. Values are checked by [Name.DER].
 func Parse(text string) (Name, error) {
 	if len(text) > maxText {
-		return nil, fmt.Errorf("it has more than %d bytes, which is the limit; leave out what is not needed", maxText)
+		return nil, phrase.Errorf("it has more than %d bytes, which is the limit; leave out what is not needed", maxText)
 	}
 
 	text = label.ReplaceAllString(strings.TrimLeft(text, "\ufeff \t\r\n"), "")

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/text/unicode/norm"
 
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -97,7 +98,7 @@ func lookup(name string) (attributeType, error) {
 	}
 
 	if id == nil {
-		return attributeType{}, fmt.Errorf("%q is not a supported subject attribute; allowed: %s",
+		return attributeType{}, phrase.Errorf("%q is not a supported subject attribute; allowed: %s",
 			refusal.Clip(name), strings.Join(Types(), ", ")+", OID")
 	}
 

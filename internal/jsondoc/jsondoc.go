@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"chancery/internal/phrase"
 	"chancery/internal/plaintext"
 	"chancery/internal/spelling"
 	"chancery/internal/textfile"
@@ -48,9 +49,9 @@ func Explain(err error, into any) error {
 	var syntax *jsontext.SyntacticError
 	switch {
 	case errors.As(err, &syntax) && errors.Is(err, jsontext.ErrDuplicateName):
-		return fmt.Errorf("%s appears twice", path(syntax.JSONPointer))
+		return phrase.Errorf("%s appears twice", path(syntax.JSONPointer))
 	case errors.As(err, &syntax):
-		return fmt.Errorf("it is not JSON: see byte %d", syntax.ByteOffset)
+		return phrase.Errorf("it is not JSON: see byte %d", syntax.ByteOffset)
 	case errors.As(err, &semantic) && errors.Is(err, json.ErrUnknownName):
 		return unknownMemberError(semantic.JSONPointer, reflect.TypeOf(into))
 	case errors.As(err, &semantic) && semantic.Err != nil && !hasDefaultDecoding(semantic.GoType):
@@ -92,13 +93,13 @@ func unknownMemberError(p jsontext.Pointer, in reflect.Type) error {
 	names := memberNames(in)
 	name := p.LastToken()
 	if i := slices.IndexFunc(names, func(n string) bool { return spelling.IsTypoOf(strings.ToLower(name), n) }); i >= 0 {
-		return fmt.Errorf("%s is not known; did you mean %s?", path(p), names[i])
+		return phrase.Errorf("%s is not known; did you mean %s?", path(p), names[i])
 	}
 	if len(names) == 0 {
-		return fmt.Errorf("%s is not known", path(p))
+		return phrase.Errorf("%s is not known", path(p))
 	}
 
-	return fmt.Errorf("%s is not known; there are %s", path(p), strings.Join(names, ", "))
+	return phrase.Errorf("%s is not known; there are %s", path(p), strings.Join(names, ", "))
 }
 
 func withoutPointers(t reflect.Type) reflect.Type {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -26,7 +27,8 @@ const maxDuration = 100 * 365 * day
 
 // Parse reads what [Duration.String] writes.
 func Parse(s string) (Duration, error) {
-	bad := fmt.Errorf("%q is not a duration; use e.g. 90d, 12h or 1y6h (units y, d, h, m, s, largest first, at most 100y)", refusal.Clip(s))
+	bad := phrase.Errorf("%q is not a duration; use e.g. 90d, 12h or 1y6h (units y, d, h, m, s, largest first, at most 100y)",
+		refusal.Clip(s))
 	var sum time.Duration
 	rest := s
 	for _, u := range durationUnits {

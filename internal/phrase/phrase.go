@@ -7,15 +7,17 @@ package phrase
 import (
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 	"unicode"
 	"unicode/utf8"
 )
 
-// Form is an English wording, with a %s for each value.
+// Form is an English wording, with a verb of package fmt for each value. It is the key of its translations.
 type Form string
 
-// Phrase is a form with its values. Each is a name as a string, a number as an int, a [time.Time], a [Term], a [Message] or another Phrase.
+// Phrase is a form with its values. Each is a name as a string, a number, a [time.Time], an error, a [Term], a [Message] or another Phrase.
+// An int gets thousands separators with %s, and none with %d.
 type Phrase struct {
 	form   Form
 	values []any
@@ -26,20 +28,36 @@ type Term struct{ Set, Code string }
 
 func (t Term) String() string { return t.Code }
 
-// Message is finished English from a source that has no phrase, such as an error or a stored text. The console translates it by
-// matching its wording.
+// Message is finished English from a source that has no phrase, such as a stored text. It is translated only if it is a form without
+// values, word for word.
 type Message string
-
-// Messages returns a phrase for each finished text.
-func Messages(texts ...string) (phrases []Phrase) {
-	for _, text := range texts {
-		phrases = append(phrases, Of("%s", Message(text)))
-	}
-	return phrases
-}
 
 // Of fills a form with values.
 func Of(form Form, values ...any) Phrase { return Phrase{form: form, values: values} }
+
+// Literal returns a text that is the same in all languages, such as a command. An empty text gives the zero phrase.
+func Literal(text string) Phrase {
+	if text == "" {
+		return Phrase{}
+	}
+	return Of("%s", text)
+}
+
+// Plain returns finished English as a phrase; see [Message]. An empty text gives the zero phrase.
+func Plain(text string) Phrase {
+	if text == "" {
+		return Phrase{}
+	}
+	return Of("%s", Message(text))
+}
+
+// Strings returns the phrases in English.
+func Strings(phrases []Phrase) (texts []string) {
+	for _, p := range phrases {
+		texts = append(texts, p.String())
+	}
+	return texts
+}
 
 // Count chooses the singular or the plural. Both take the number as their first value.
 func Count(n int, one, many Form, values ...any) Phrase {
@@ -84,10 +102,35 @@ func List[T string | Phrase](items []T) Phrase {
 // IsZero reports whether the phrase says nothing.
 func (p Phrase) IsZero() bool { return p.form == "" }
 
+// Or returns the phrase, or another if it is zero.
+func (p Phrase) Or(other Phrase) Phrase {
+	if p.IsZero() {
+		return other
+	}
+	return p
+}
+
+// IfEqual returns the phrase if its English is a text. If the text was set or changed apart from the phrase, it returns that as [Plain].
+func (p Phrase) IfEqual(text string) Phrase {
+	if p.String() != text {
+		return Plain(text)
+	}
+	return p
+}
+
 // String returns the phrase in English. Its names are as they came, and so as untrusted.
 func (p Phrase) String() string {
 	english := func(form string) string { return form }
 	return p.Render(english, plainValue)
+}
+
+// MarshalText returns the phrase in English.
+func (p Phrase) MarshalText() ([]byte, error) { return []byte(p.String()), nil }
+
+// UnmarshalText reads a phrase as a [Message], since its form was not sent.
+func (p *Phrase) UnmarshalText(text []byte) error {
+	*p = Plain(string(text))
+	return nil
 }
 
 func plainValue(value any) string {
@@ -99,18 +142,44 @@ func plainValue(value any) string {
 
 // Render returns the phrase with each form translated. format writes the values that are neither numbers nor phrases.
 func (p Phrase) Render(translate func(form string) string, format func(value any) string) string {
-	texts := make([]any, len(p.values))
+	arguments := make([]any, len(p.values))
 	for i, value := range p.values {
-		switch value := value.(type) {
-		case Phrase:
-			texts[i] = value.Render(translate, format)
-		case int:
-			texts[i] = Thousands(uint64(max(0, value)))
-		default:
-			texts[i] = format(value)
-		}
+		arguments[i] = argument{value: value, translate: translate, format: format}
 	}
-	return fmt.Sprintf(translate(string(p.form)), texts...)
+
+	// Only Errorf takes the verb %w.
+	form := strings.ReplaceAll(translate(string(p.form)), "%w", "%v")
+	return fmt.Sprintf(form, arguments...)
+}
+
+// argument is a value of a phrase that is being rendered.
+type argument struct {
+	value     any
+	translate func(form string) string
+	format    func(value any) string
+}
+
+// Format implements [fmt.Formatter].
+func (a argument) Format(f fmt.State, verb rune) {
+	fmt.Fprint(f, a.text(fmt.FormatString(f, verb)))
+}
+
+func (a argument) text(verb string) string {
+	switch value := a.value.(type) {
+	case Phrase:
+		return value.Render(a.translate, a.format)
+	case int:
+		if verb == "%s" {
+			return Thousands(uint64(max(0, value)))
+		}
+		return fmt.Sprintf(verb, value)
+	}
+
+	_, isBytes := a.value.([]byte)
+	if isText := verb == "%s" || verb == "%v"; isText && !isBytes {
+		return a.format(a.value)
+	}
+	return a.format(fmt.Sprintf(verb, a.value))
 }
 
 // Capitalized returns a text with a capital first letter.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 
+	"chancery/internal/phrase"
 	"chancery/internal/plaintext"
 )
 
@@ -18,14 +19,28 @@ type Error struct {
 	Detail  string       // for the requester
 	Subject fmt.Stringer // the one value among several that was refused, such as a name; may be nil
 
-	// Format and Args are what [New] made Detail from. The format is the key of its translations.
-	Format string
-	Args   []any
+	wording phrase.Phrase // what [New] made Detail from
 }
 
 // New formats a refusal.
 func New(code Code, field, format string, args ...any) *Error {
-	return &Error{Code: code, Field: field, Detail: fmt.Sprintf(format, args...), Format: format, Args: args}
+	return &Error{Code: code, Field: field, Detail: fmt.Sprintf(format, args...), wording: phrase.Of(phrase.Form(format), args...)}
+}
+
+// Phrase returns the detail with its format and values apart, so that it can be translated.
+func (e *Error) Phrase() phrase.Phrase {
+	return e.wording.IfEqual(e.Detail)
+}
+
+// Recast returns a copy with another code and field.
+func (e *Error) Recast(code Code, field string) *Error {
+	return &Error{Code: code, Field: field, Detail: e.Detail, wording: e.wording}
+}
+
+// About sets the subject of a refusal.
+func (e *Error) About(subject fmt.Stringer) *Error {
+	e.Subject = subject
+	return e
 }
 
 // Error keeps each source's form, because the text is stored with failed requests.

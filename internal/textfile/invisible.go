@@ -2,9 +2,10 @@ package textfile
 
 import (
 	"bytes"
-	"fmt"
 	"unicode"
 	"unicode/utf8"
+
+	"chancery/internal/phrase"
 )
 
 // IsInvisible reports whether a character looks like an ordinary space or like nothing, although parsers take it for neither.
@@ -36,11 +37,11 @@ func InvisibleAt(text []byte, offset int) error {
 
 	switch {
 	case r == '\u00a0', r == '\u2007', r == '\u202f':
-		return fmt.Errorf("line %d, column %d: there is a no-break space (%U); type an ordinary space instead", line, column, r)
+		return phrase.Errorf("line %d, column %d: there is a no-break space (%U); type an ordinary space instead", line, column, r)
 	case unicode.IsSpace(r):
-		return fmt.Errorf("line %d, column %d: there is an unusual space (%U); type an ordinary space instead", line, column, r)
+		return phrase.Errorf("line %d, column %d: there is an unusual space (%U); type an ordinary space instead", line, column, r)
 	}
-	return fmt.Errorf("line %d, column %d: there is a zero-width space or mark (%U); delete it", line, column, r)
+	return phrase.Errorf("line %d, column %d: there is a zero-width space or mark (%U); delete it", line, column, r)
 }
 
 // PlainSpaces replaces unusual spaces with ordinary ones, and drops what has no width. It is for formats in which these can have no

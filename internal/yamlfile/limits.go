@@ -1,13 +1,14 @@
 package yamlfile
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/token"
+
+	"chancery/internal/phrase"
 )
 
 const (
@@ -33,7 +34,7 @@ func scan(text []byte) (token.Tokens, error) {
 
 	if len(allowed) < len(text) {
 		line, _ := lineAndColumn(text, len(allowed))
-		return nil, fmt.Errorf("line %d: it has more than %d line breaks and punctuation marks", line, maxMarks)
+		return nil, phrase.Errorf("line %d: it has more than %d line breaks and punctuation marks", line, maxMarks)
 	}
 	return tokens, nil
 }
@@ -79,19 +80,19 @@ func checkShape(tokens token.Tokens) error {
 			return errTooDeep(t.Position.Line)
 		}
 		if open.keys > maxKeys {
-			return fmt.Errorf("line %d: it has more than %d keys; write so large a policy as JSON", t.Position.Line, maxKeys)
+			return phrase.Errorf("line %d: it has more than %d keys; write so large a policy as JSON", t.Position.Line, maxKeys)
 		}
 
 		pathBytes += len(open.levels) * longestKey
 		if pathBytes > maxPathBytes {
-			return fmt.Errorf("line %d: its keys are too long for so many values", t.Position.Line)
+			return phrase.Errorf("line %d: its keys are too long for so many values", t.Position.Line)
 		}
 	}
 	return nil
 }
 
 func errTooDeep(line int) error {
-	return fmt.Errorf("line %d: lists and maps are nested more than %d deep", line, maxDepth)
+	return phrase.Errorf("line %d: lists and maps are nested more than %d deep", line, maxDepth)
 }
 
 // nesting follows the lists and maps that are open at a token.
@@ -216,7 +217,7 @@ func (m *valueCounter) values(n ast.Node, depth int) (sum int, err error) {
 	}
 
 	if err == nil && sum > maxValues {
-		err = fmt.Errorf("line %d: its aliases expand to more than %d values", at, maxValues)
+		err = phrase.Errorf("line %d: its aliases expand to more than %d values", at, maxValues)
 	}
 
 	return sum, err

@@ -14,6 +14,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/parser"
 
+	"chancery/internal/phrase"
 	"chancery/internal/textfile"
 )
 
@@ -63,14 +64,14 @@ func Parse(b []byte) (*ast.File, error) {
 // safeText returns the text in UTF-8, if it can be read without harm.
 func safeText(b []byte) ([]byte, *ast.File, error) {
 	if len(b) > MaxSize {
-		return nil, nil, fmt.Errorf("it has more than %d bytes", MaxSize)
+		return nil, nil, phrase.Errorf("it has more than %d bytes", MaxSize)
 	}
 	// The parser counts CR LF after a comment as two lines. Reading from memory cannot fail.
 	b, _ = io.ReadAll(textfile.Lines(bytes.NewReader(b)))
 	// YAML 1.2 §5.1; the decoder accepts them.
 	if i := bytes.IndexFunc(b, func(r rune) bool { return r < ' ' && r != '\t' && r != '\n' && r != '\r' }); i >= 0 {
 		line, column := lineAndColumn(b, i)
-		return nil, nil, fmt.Errorf("line %d, column %d: there is the control character %#02x; save the file as UTF-8 text",
+		return nil, nil, phrase.Errorf("line %d, column %d: there is the control character %#02x; save the file as UTF-8 text",
 			line, column, b[i])
 	}
 
@@ -103,7 +104,7 @@ func singleDocument(file *ast.File) error {
 			continue
 		}
 		if seen {
-			return fmt.Errorf("line %d: a second document begins; remove the --- or ... above it", doc.Body.GetToken().Position.Line)
+			return phrase.Errorf("line %d: a second document begins; remove the --- or ... above it", doc.Body.GetToken().Position.Line)
 		}
 		seen = true
 	}
@@ -129,7 +130,7 @@ func withPosition(text []byte, err error) error {
 		if invisible := invisibleInLine(text, line); invisible != nil {
 			what += "; " + invisible.Error()
 		}
-		return fmt.Errorf("line %d, column %d: %s", line, column, what)
+		return phrase.Errorf("line %d, column %d: %s", line, column, phrase.Message(what))
 	}
 
 	return errors.New(first)

@@ -224,7 +224,7 @@ func (d *Drills) Drill(ctx context.Context, r DrillRequest) (*ca.ReportRecord, e
 	report.Toll = *toll
 
 	for _, s := range plan.Steps {
-		report.Steps = append(report.Steps, firedrill.Step{What: s.What, State: s.State})
+		report.Steps = append(report.Steps, firedrill.Step{What: s.What.String(), State: s.State})
 	}
 
 	old, _ := h.Issuer(r.Issuer)

@@ -199,5 +199,5 @@ func asRefusal(err error) error {
 	if err == nil || refusal.As(err) != nil {
 		return err
 	}
-	return &refusal.Error{Code: refusal.BadProfile, Field: "issuer", Detail: err.Error()}
+	return refusal.New(refusal.BadProfile, "issuer", "%s", err)
 }

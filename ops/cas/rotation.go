@@ -22,6 +22,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/internal/dn"
 	"chancery/internal/exit"
+	"chancery/internal/phrase"
 	"chancery/internal/plaintext"
 )
 
@@ -35,9 +36,9 @@ type Rotation struct {
 
 // PlannedStep is one step of a [Rotation].
 type PlannedStep struct {
-	What  string     `json:"what"`
-	State string     `json:"state"`          // done, next, later
-	When  *time.Time `json:"when,omitempty"` // earliest time it can be done
+	What  phrase.Phrase `json:"what"`
+	State string        `json:"state"`          // done, next, later
+	When  *time.Time    `json:"when,omitempty"` // earliest time it can be done
 
 	Waves  bool   `json:"waves,omitempty"`  // clients are to be told to renew
 	Advice string `json:"advice,omitempty"` // how users perform the step
@@ -60,7 +61,7 @@ func (r *Rotation) Print(w io.Writer) error {
 		if s.When != nil {
 			when = "not before " + s.When.Format(time.RFC3339)
 		}
-		fmt.Fprintf(t, "%d\t%s\t%s\t%s\n", i+1, s.State, plaintext.Visible(s.What), when)
+		fmt.Fprintf(t, "%d\t%s\t%s\t%s\n", i+1, s.State, plaintext.Visible(s.What.String()), when)
 	}
 	return t.Flush()
 }
@@ -139,7 +140,7 @@ func PlanRotation(h *Snapshot, policies []adminapi.Policy, name, to, commonName 
 	if terms.overlap && !old.Lost {
 		text = StepOverlap
 	}
-	r.add(fmt.Sprintf(text, to, name), old.Closed && len(changes) == 0,
+	r.add(phrase.Of(text, to, name), old.Closed && len(changes) == 0,
 		Step{Action: admin.ChangePolicy, Parameters: policy.Parameters{Changes: changes}}, nil)
 
 	if now != nil {
@@ -155,7 +156,7 @@ func PlanRotation(h *Snapshot, policies []adminapi.Policy, name, to, commonName 
 	if over {
 		ends = nil
 	}
-	r.add(fmt.Sprintf(StepLast, name), over || old.Revoked, Step{}, ends)
+	r.add(phrase.Of(StepLast, name), over || old.Revoked, Step{}, ends)
 	r.addRevocation(old, above, ca.CessationOfOperation)
 	return r, nil
 }
@@ -173,8 +174,8 @@ func (r *Rotation) addCreation(h *Snapshot, policies []adminapi.Policy, old api.
 			Name: r.New, Purpose: audit.PurposeIssuer.String(), Algorithm: like.Algorithm, HSMs: like.HSMs, Subject: like.Subject,
 		}
 		hasKey := made || h.hasUsableKey(r.New, audit.PurposeIssuer)
-		r.add(fmt.Sprintf(StepKey, r.New), hasKey, Step{Action: admin.GenerateKey, Parameters: key}, nil)
-		r.add(fmt.Sprintf(StepImport, old.ExternalParent, r.New), made, Step{}, nil)
+		r.add(phrase.Of(StepKey, r.New), hasKey, Step{Action: admin.GenerateKey, Parameters: key}, nil)
+		r.add(phrase.Of(StepImport, old.ExternalParent, r.New), made, Step{}, nil)
 		r.Steps[1].Advice = fmt.Sprintf("Run chancery ca csr %s --out %[1]s.csr, and have %s sign that. "+
 			"Then: chancery ca import %[1]s --cert FILE --chain FILE", r.New, old.ExternalParent)
 		return nil
@@ -184,7 +185,7 @@ func (r *Rotation) addCreation(h *Snapshot, policies []adminapi.Policy, old api.
 	if err := h.checkNotLost(parent); err != nil && !made {
 		return err
 	}
-	r.add(fmt.Sprintf(StepIssuer, r.New, parent), made, create, nil)
+	r.add(phrase.Of(StepIssuer, r.New, parent), made, create, nil)
 	if compromised {
 		r.addCrossSteps(h, old, parent)
 	}
@@ -199,7 +200,7 @@ func (r *Rotation) addRevocation(old, above api.Issuer, cause ca.Reason) {
 		if cause == ca.CACompromise {
 			r.Steps[len(r.Steps)-1].Advice = "Clients are renewing; do not wait for the last. " + advice
 		}
-		r.add(fmt.Sprintf(StepRevokeOutside, old.ExternalParent, old.Name), time.Now().After(old.NotAfter), Step{}, nil)
+		r.add(phrase.Of(StepRevokeOutside, old.ExternalParent, old.Name), time.Now().After(old.NotAfter), Step{}, nil)
 		r.Steps[len(r.Steps)-1].Advice = advice
 		return
 	}
@@ -210,12 +211,12 @@ func (r *Rotation) addRevocation(old, above api.Issuer, cause ca.Reason) {
 		return
 	}
 
-	r.add(fmt.Sprintf(StepRevoked, old.Name), old.Revoked,
+	r.add(phrase.Of(StepRevoked, old.Name), old.Revoked,
 		Step{Action: admin.RevokeIssuer, Parameters: admin.RevokeIssuerParameters{Name: old.Name, Cause: cause.String()}}, nil)
 }
 
 // add records a step; the first that is not done is next.
-func (r *Rotation) add(what string, done bool, act Step, when *time.Time) {
+func (r *Rotation) add(what phrase.Phrase, done bool, act Step, when *time.Time) {
 	s := PlannedStep{What: what, State: "next", When: when, Act: act}
 	if done {
 		s.State = "done"
@@ -350,19 +351,19 @@ func (r *Rotation) addCrossSteps(h *Snapshot, old api.Issuer, parent string) {
 		if cert, err := ParseCertificate(old.Certificate); err == nil && cert.MaxPathLenZero {
 			profile = "issuing"
 		}
-		r.add(fmt.Sprintf(StepCross, r.New, x.By, old.Name), made && done,
+		r.add(phrase.Of(StepCross, r.New, x.By, old.Name), made && done,
 			Step{Action: admin.CrossSign, Parameters: admin.CrossParameters{By: x.By, Of: r.New, Profile: profile}}, nil)
 	}
 
 	if !needed {
-		r.add(fmt.Sprintf(StepNoCross, parent, r.New), made, Step{}, nil)
+		r.add(phrase.Of(StepNoCross, parent, r.New), made, Step{}, nil)
 	}
 }
 
 // addReplacementSteps adds the steps in which the certificates of a compromised issuer are replaced.
 func (r *Rotation) addReplacementSteps(old api.Issuer, now *Compromise) {
 	gone := old.Closed && now.Left == 0
-	r.add(StepWaves, gone || old.Revoked || !now.Window.End.IsZero(), Step{}, nil)
+	r.add(phrase.Of(StepWaves), gone || old.Revoked || !now.Window.End.IsZero(), Step{}, nil)
 	r.Steps[len(r.Steps)-1].Waves = true
-	r.add(fmt.Sprintf(StepReplaced, now.Replaced, now.Replaced+now.Left), gone || old.Revoked, Step{}, nil)
+	r.add(phrase.Of(StepReplaced, now.Replaced, now.Replaced+now.Left), gone || old.Revoked, Step{}, nil)
 }

@@ -4,29 +4,29 @@ import (
 	"time"
 
 	"chancery/ca/renewal"
+	"chancery/internal/phrase"
 )
 
-// Sentences about the replacement of a CA. The server, its API and its reports, whose bytes the audit log covers, have them in English;
-// pages translate them.
+// Sentences about the replacement of a CA.
 const (
-	StepIssuer   = "new issuer %s under %s"
-	StepCross    = "cross-certificate of %s by %s, as %s has one"
-	StepNoCross  = "no cross-certificate is needed: who trusts %s trusts %s"
-	StepHandOver = "%s signs in place of %s, which issues no more certificates"
-	StepOverlap  = "%s signs in place of %s, which goes on issuing only client certificates, for at least a day"
-	StepWaves    = "clients are told to renew, in waves"
-	StepReplaced = "certificates in use are replaced: %v of %v"
-	StepLast     = "the last certificate of %s ends; until then its CRLs and OCSP answers go on"
-	StepRevoked  = "the certificate of %s is revoked"
+	StepIssuer   = phrase.Form("new issuer %s under %s")
+	StepCross    = phrase.Form("cross-certificate of %s by %s, as %s has one")
+	StepNoCross  = phrase.Form("no cross-certificate is needed: who trusts %s trusts %s")
+	StepHandOver = phrase.Form("%s signs in place of %s, which issues no more certificates")
+	StepOverlap  = phrase.Form("%s signs in place of %s, which goes on issuing only client certificates, for at least a day")
+	StepWaves    = phrase.Form("clients are told to renew, in waves")
+	StepReplaced = phrase.Form("certificates in use are replaced: %v of %v")
+	StepLast     = phrase.Form("the last certificate of %s ends; until then its CRLs and OCSP answers go on")
+	StepRevoked  = phrase.Form("the certificate of %s is revoked")
 
-	StepKey           = "new key %s"
-	StepImport        = "%s signs the request of chancery ca csr %s, and chancery ca import brings the certificate"
-	StepRevokeOutside = "%s revokes the certificate of %s"
+	StepKey           = phrase.Form("new key %s")
+	StepImport        = phrase.Form("%s signs the request of chancery ca csr %s, and chancery ca import brings the certificate")
+	StepRevokeOutside = phrase.Form("%s revokes the certificate of %s")
 
-	StepRoot       = "new root %s, cross-signed by %s where possible"
-	StepRootExists = "the existing root %s is cross-signed by %s where possible, and becomes its successor"
-	StepDistribute = "every client trusts %s before %s expires on %s; issuers move to it as they are replaced"
-	StepTrustNow   = "every client trusts %s now, as the key of %s was lost; then replace the issuers below it"
+	StepRoot       = phrase.Form("new root %s, cross-signed by %s where possible")
+	StepRootExists = phrase.Form("the existing root %s is cross-signed by %s where possible, and becomes its successor")
+	StepDistribute = phrase.Form("every client trusts %s before %s expires on %s; issuers move to it as they are replaced")
+	StepTrustNow   = phrase.Form("every client trusts %s now, as the key of %s was lost; then replace the issuers below it")
 
 	DrillBroken  = "it could not be finished; see the server log"
 	DrillCrowded = "too many drills are queued; try again later"
@@ -34,7 +34,7 @@ const (
 
 // RotationStep is a step on the way from an issuer to its successor.
 type RotationStep struct {
-	What       string
+	What       phrase.Phrase
 	State      string // done, next or later
 	When       time.Time
 	Waves      bool   // clients are to be told to renew

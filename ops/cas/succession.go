@@ -17,6 +17,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/hsmstore/hsmapi"
 	"chancery/internal/exit"
+	"chancery/internal/phrase"
 	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
 	"chancery/ops/requests"
@@ -303,12 +304,12 @@ func planRollover(h *Snapshot, policies []adminapi.Policy, old api.Issuer, to, c
 		}
 	}
 
-	r.add(fmt.Sprintf(first, r.New, old.Name), old.Successor != "", act, nil)
+	r.add(phrase.Of(first, r.New, old.Name), old.Successor != "", act, nil)
 	ends := old.NotAfter.UTC()
 	over := old.Successor != "" && time.Now().After(ends)
-	distribute := fmt.Sprintf(StepDistribute, r.New, old.Name, ends.Format(time.DateOnly))
+	distribute := phrase.Of(StepDistribute, r.New, old.Name, ends.Format(time.DateOnly))
 	if old.Lost {
-		distribute = fmt.Sprintf(StepTrustNow, r.New, old.Name)
+		distribute = phrase.Of(StepTrustNow, r.New, old.Name)
 	}
 	r.add(distribute, over, Step{}, nil)
 

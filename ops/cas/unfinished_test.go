@@ -30,7 +30,7 @@ func TestAnInterruptedRootRotationContinues(t *testing.T) {
 		expect.Equal(t, "the successor", p.Successor, name)
 		expect.Equal(t, "it exists", p.Exists, true)
 		expect.Equal(t, "it is cross-signed", p.CrossSign, true)
-		expect.Contains(t, "the next step", r.Steps[0].What, "the existing root "+name)
+		expect.Contains(t, "the next step", r.Steps[0].What.String(), "the existing root "+name)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"chancery/admin"
 	"chancery/feature/healthcheck"
 	"chancery/internal/event"
+	"chancery/internal/phrase"
 	"chancery/ops/successors"
 )
 
@@ -63,12 +64,12 @@ func (e accessChecks) https() {
 	late := e.within(c.NotAfter.Sub(c.NotBefore)/4, c.NotAfter)
 	renewal := e.routeObstacle("tls-server", "").ToRenewal(c.NotAfter)
 	if at := slices.IndexFunc(e.Issuers, func(i Issuer) bool { return i.Default && i.NotAfter.Equal(c.NotAfter) }); at >= 0 {
-		renewal = cmp.Or(renewal, &healthcheck.Obstacle{Why: healthcheck.Say(
+		renewal = cmp.Or(renewal, &healthcheck.Obstacle{Why: phrase.Of(
 			"it expires together with its issuer"), Remedy: e.successorRemedy(&e.Issuers[at])})
 	}
-	if e.NotRenewed != "" {
-		remedy := healthcheck.Say("The profile tls-server and an open issuer must permit the server's name: %s", "chancery apply -f DIR")
-		renewal = cmp.Or(renewal, &healthcheck.Obstacle{Why: e.NotRenewed, Remedy: remedy})
+	if e.NotRenewed != nil {
+		remedy := phrase.Of("The profile tls-server and an open issuer must permit the server's name: %s", "chancery apply -f DIR")
+		renewal = cmp.Or(renewal, &healthcheck.Obstacle{Why: phrase.OfError(e.NotRenewed), Remedy: remedy})
 	}
 
 	e.addEnd(healthcheck.End{Kind: EndOfHTTPS, Name: e.Node, At: c.NotAfter, Renews: !late && renewal == nil})
@@ -77,7 +78,7 @@ func (e accessChecks) https() {
 			return
 		}
 		renewal = &healthcheck.Obstacle{
-			Why: healthcheck.Say("its renewal is overdue, and the server's log has the cause"), Remedy: "chancery doctor",
+			Why: phrase.Of("its renewal is overdue, and the server's log has the cause"), Remedy: phrase.Literal("chancery doctor"),
 		}
 	}
 
@@ -89,9 +90,9 @@ func (e accessChecks) https() {
 	case e.Stopgap || e.Now.After(c.NotAfter) || e.Now.Before(c.NotBefore):
 		f.Severity = healthcheck.Broken
 		f.Public = "this server has no valid certificate"
-		f.Text = healthcheck.Say("Clients cannot connect, because the server's own certificate is not valid now: %s", renewal.Why)
+		f.Text = phrase.Of("Clients cannot connect, because the server's own certificate is not valid now: %s", renewal.Why)
 	case e.within(healthcheck.Horizon, c.NotAfter):
-		f.Text = healthcheck.Say("Clients cannot connect from %s, when the server's own certificate expires: %s",
+		f.Text = phrase.Of("Clients cannot connect from %s, when the server's own certificate expires: %s",
 			healthcheck.Date(c.NotAfter), renewal.Why)
 	default:
 		return
@@ -201,7 +202,7 @@ func (e accessChecks) endingCredential(m admin.ServiceAccount, a *account) {
 
 	e.add(healthcheck.Finding{
 		Kind: CredentialEnds, Severity: healthcheck.Warning, Subject: m.Name, Ends: m.Expires,
-		Text:   healthcheck.Say("The service account %s loses access at %s", m.Name, healthcheck.Date(m.Expires)),
+		Text:   phrase.Of("The service account %s loses access at %s", m.Name, healthcheck.Date(m.Expires)),
 		Remedy: e.credentialRemedy(m),
 		Public: "the credential of a service account expires within 30 days",
 	})
@@ -214,8 +215,8 @@ func (e accessChecks) expiredCredential(m admin.ServiceAccount, a *account) {
 
 	e.add(healthcheck.Finding{
 		Kind: CredentialEnds, Severity: healthcheck.Broken, Subject: m.Name, Ends: m.Expires,
-		Text:   healthcheck.Say("The service account %s lost access at %s", m.Name, healthcheck.Date(m.Expires)),
-		Remedy: healthcheck.Say("Restore its access with %s or, if it is no longer used: %s", e.credentialRemedy(m), revokeCommand(m)),
+		Text:   phrase.Of("The service account %s lost access at %s", m.Name, healthcheck.Date(m.Expires)),
+		Remedy: phrase.Of("Restore its access with %s or, if it is no longer used: %s", e.credentialRemedy(m), revokeCommand(m)),
 	})
 }
 
@@ -232,8 +233,8 @@ func (e accessChecks) withoutCredential(m admin.ServiceAccount, a *account) {
 
 	e.add(healthcheck.Finding{
 		Kind: CredentialEnds, Severity: healthcheck.Broken, Subject: m.Name,
-		Text: healthcheck.Say("The service account %s is locked out, because its newest credential was lost in a recovery", m.Name),
-		Remedy: healthcheck.Say("Restore its access with %s or, if it is no longer used: %s",
+		Text: phrase.Of("The service account %s is locked out, because its newest credential was lost in a recovery", m.Name),
+		Remedy: phrase.Of("Restore its access with %s or, if it is no longer used: %s",
 			"chancery service-account rotate "+m.Name, revokeCommand(m)),
 	})
 }
@@ -247,10 +248,10 @@ func (e accessChecks) restoredToken(m admin.ServiceAccount, a *account) {
 
 	e.add(healthcheck.Finding{
 		Kind: Superseded, Severity: healthcheck.Warning, Subject: m.Name,
-		Text: healthcheck.Say(
+		Text: phrase.Of(
 			"The service account %s has not been seen since the restore. If it renewed its token after the backup, it is locked out",
 			m.Name),
-		Remedy: "chancery service-account rotate " + m.Name,
+		Remedy: phrase.Literal("chancery service-account rotate " + m.Name),
 	})
 }
 
@@ -269,15 +270,15 @@ func (e accessChecks) clientCertificate(m admin.ServiceAccount) {
 	}
 
 	f := healthcheck.Finding{Kind: ClientCertificate, Severity: healthcheck.Broken, Subject: m.Name, Ends: ends}
-	f.Text = healthcheck.Say("The service account %s has no valid client certificate after %s", m.Name, healthcheck.Date(ends))
-	f.Remedy = healthcheck.Say("Issue a new certificate for its key with %s or, if it is no longer used: %s",
+	f.Text = phrase.Of("The service account %s has no valid client certificate after %s", m.Name, healthcheck.Date(ends))
+	f.Remedy = phrase.Of("Issue a new certificate for its key with %s or, if it is no longer used: %s",
 		"chancery cert issue NAME --profile "+cmp.Or(profile, "tls-client")+" --key FILE --out FILE", revokeCommand(m))
 
 	at := slices.IndexFunc(e.Routes, func(r healthcheck.Route) bool { return r.Profile == profile })
 	switch {
 	case ends.IsZero():
 		// A restore has lost them, or they are revoked or archived. A certificate without a record gives no access.
-		f.Text = healthcheck.Say("The service account %s is locked out, because this CA has no record of a valid certificate for its key",
+		f.Text = phrase.Of("The service account %s is locked out, because this CA has no record of a valid certificate for its key",
 			m.Name)
 	case e.Now.After(ends):
 	case at >= 0 && ends.Before(m.Expires) && e.within(min(healthcheck.Horizon, e.Routes[at].Validity/4), ends):
@@ -309,9 +310,9 @@ func (e accessChecks) superseded(old, current admin.ServiceAccount) {
 	if hasEnded && untouched && !current.RenewedItself {
 		e.add(healthcheck.Finding{
 			Kind: Superseded, Severity: healthcheck.Broken, Subject: old.Name, Ends: old.Expires,
-			Text: healthcheck.Say("The service account %s has not switched to its new credential, and the old credential expired at %s",
+			Text: phrase.Of("The service account %s has not switched to its new credential, and the old credential expired at %s",
 				old.Name, healthcheck.Date(old.Expires)),
-			Remedy: healthcheck.Say("Switch it to the new credential or, if it is no longer used: %s", revokeCommand(current)),
+			Remedy: phrase.Of("Switch it to the new credential or, if it is no longer used: %s", revokeCommand(current)),
 		})
 	}
 	if hasEnded {
@@ -320,29 +321,29 @@ func (e accessChecks) superseded(old, current admin.ServiceAccount) {
 
 	e.add(healthcheck.Finding{
 		Kind: Superseded, Severity: healthcheck.Warning, Subject: old.Name, Ends: old.Expires,
-		Text: healthcheck.Say("The service account %s has not switched to its new credential, and the old credential works only until %s",
+		Text: phrase.Of("The service account %s has not switched to its new credential, and the old credential works only until %s",
 			old.Name, healthcheck.Date(old.Expires)),
-		Remedy: healthcheck.Say(
+		Remedy: phrase.Of(
 			"Switch it to the new credential, or revoke the account if you did not request that credential. After switching: %s",
 			"chancery service-account revoke "+old.Name+" --replaced --reason TEXT"),
 	})
 }
 
-func (e accessChecks) credentialRemedy(m admin.ServiceAccount) string {
+func (e accessChecks) credentialRemedy(m admin.ServiceAccount) phrase.Phrase {
 	if m.Expires.Before(m.End()) { // the program has not renewed its own token
-		return "chancery service-account rotate " + m.Name
+		return phrase.Literal("chancery service-account rotate " + m.Name)
 	}
 	vote := e.waitingRequest(func(n successors.Need) bool { return slices.Contains(n.ServiceAccounts, m.Name) })
-	return cmp.Or(vote, "chancery service-account renew "+m.Name)
+	return vote.Or(phrase.Literal("chancery service-account renew " + m.Name))
 }
 
 // ownerlessFinding reports a credential that lost its roles when its owner did.
 func ownerlessFinding(m admin.ServiceAccount, severity healthcheck.Severity) healthcheck.Finding {
 	return healthcheck.Finding{
 		Kind: Ownerless, Severity: severity, Subject: m.Name,
-		Text: healthcheck.Say("The service account %s has lost access, because its owner %s may no longer grant its roles", m.Name,
+		Text: phrase.Of("The service account %s has lost access, because its owner %s may no longer grant its roles", m.Name,
 			m.Owner),
-		Remedy: healthcheck.Say("Transfer it to the organisation with %s, or give it a new credential, then: %s",
+		Remedy: phrase.Of("Transfer it to the organisation with %s, or give it a new credential, then: %s",
 			"chancery service-account adopt "+m.Name, revokeCommand(m)),
 	}
 }
@@ -351,8 +352,8 @@ func ownerlessFinding(m admin.ServiceAccount, severity healthcheck.Severity) hea
 func keyFinding(m admin.ServiceAccount, severity healthcheck.Severity) healthcheck.Finding {
 	return healthcheck.Finding{
 		Kind: AccountKey, Severity: severity, Subject: m.Name,
-		Text: healthcheck.Say("The service account %s has lost access: %s", m.Name, m.KeyProblem),
-		Remedy: healthcheck.Say("Release the hold or unblock the key, or give it a certificate for a new key with %s, or revoke it: %s",
+		Text: phrase.Of("The service account %s has lost access: %s", m.Name, phrase.Message(m.KeyProblem)),
+		Remedy: phrase.Of("Release the hold or unblock the key, or give it a certificate for a new key with %s, or revoke it: %s",
 			"chancery service-account rotate "+m.Name+" --cert FILE", "chancery service-account revoke "+m.Name+" --reason TEXT"),
 	}
 }

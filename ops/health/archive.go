@@ -6,6 +6,7 @@ import (
 	"chancery/audit"
 	"chancery/feature/healthcheck"
 	"chancery/internal/event"
+	"chancery/internal/phrase"
 )
 
 // What is wrong with the archive. The CA works without it.
@@ -36,10 +37,10 @@ func (e backupChecks) archive() {
 	if err := e.Archive.Unverified; err != nil {
 		e.add(healthcheck.Finding{
 			Kind: ArchiveUnverified, Severity: healthcheck.Broken, Subject: "archive",
-			Text: healthcheck.Say(
+			Text: phrase.Of(
 				"Entries may have been removed from the audit log, because this node has never seen their archived copy: %s",
 				err),
-			Remedy: healthcheck.Say(
+			Remedy: phrase.Of(
 				"Give this node access to the complete archive. If no archive has these entries, someone has tampered with the database"),
 		})
 	}
@@ -47,21 +48,21 @@ func (e backupChecks) archive() {
 	if horizon := e.Archive.Horizon; horizon.After(e.Now) {
 		e.add(healthcheck.Finding{
 			Kind: ArchiveAhead, Severity: healthcheck.Warning, Subject: "archive",
-			Text: healthcheck.Say("Valid certificates that expire before %s may be in the archive, where they cannot be revoked",
+			Text: phrase.Of("Valid certificates that expire before %s may be in the archive, where they cannot be revoked",
 				healthcheck.Date(horizon)),
-			Remedy: healthcheck.Say("Unless a clock was set that far ahead, someone has tampered with the database and the archive"),
+			Remedy: phrase.Of("Unless a clock was set that far ahead, someone has tampered with the database and the archive"),
 		})
 	}
 
 	if err := e.Archive.Stopped; err != nil {
 		stopped := healthcheck.Finding{
 			Kind: ArchiveStopped, Severity: healthcheck.Warning, Subject: "archive", Err: err,
-			Text:   healthcheck.Say("The archive cannot be used, so the database grows and old proofs may fail: %s", err.Error()),
-			Remedy: bucketRemedy(err, healthcheck.Say("Check the settings under archive; the server tries again every minute")),
+			Text:   phrase.Of("The archive cannot be used, so the database grows and old proofs may fail: %s", err),
+			Remedy: bucketRemedy(err, phrase.Of("Check the settings under archive; the server tries again every minute")),
 		}
 		if errors.Is(err, audit.ErrUnavailable) {
-			stopped.Text = healthcheck.Say("The last attempt to archive failed in the database: %s", err.Error())
-			stopped.Remedy = healthcheck.Say("Check the database; the server tries again every minute")
+			stopped.Text = phrase.Of("The last attempt to archive failed in the database: %s", err)
+			stopped.Remedy = phrase.Of("Check the database; the server tries again every minute")
 		}
 		e.add(stopped)
 	}
@@ -69,8 +70,8 @@ func (e backupChecks) archive() {
 	if damaged := e.Archive.Damaged; len(damaged) > 0 {
 		e.add(healthcheck.Finding{
 			Kind: ArchiveDamaged, Severity: healthcheck.Warning, Subject: "archive",
-			Text:   healthcheck.Say("Parts of the archive are damaged (%d), starting with %s", len(damaged), damaged[0].Error()),
-			Remedy: healthcheck.Say("Restore the file from a copy or an earlier version; the server detects it within a minute"),
+			Text:   phrase.Of("Parts of the archive are damaged (%d), starting with %s", len(damaged), damaged[0]),
+			Remedy: phrase.Of("Restore the file from a copy or an earlier version; the server detects it within a minute"),
 		})
 	}
 }

@@ -78,7 +78,7 @@ func TestOneCauseGivesOneFinding(t *testing.T) {
 			r := f.report()
 
 			expect.Equal(t, "the causes", found(&health.Report{Findings: r.Causes()}), c.want)
-			expect.Contains(t, "the remedy of the first finding", r.Findings[0].Remedy, c.remedy)
+			expect.Contains(t, "the remedy of the first finding", r.Findings[0].Remedy.String(), c.remedy)
 		})
 	}
 }
@@ -121,13 +121,13 @@ func TestProgramsStillGetTheConsequences(t *testing.T) {
 func TestAlarmIsDescribedWithoutItsPromise(t *testing.T) {
 	f := sound(year)
 	f.Alarms = []integrity.Alarm{{Promise: "P3", Index: 7, What: "a row is missing"}}
-	expect.Equal(t, "the text", f.report().Findings[0].Text, "The audit log has an alarm: entry 7: a row is missing")
+	expect.Equal(t, "the text", f.report().Findings[0].Text.String(), "The audit log has an alarm: entry 7: a row is missing")
 }
 
 func TestLossesBeginWithWarningsAndTheLastRecovery(t *testing.T) {
 	f := sound(year)
 	f.Losses = health.Losses{File: "losses", Lines: []string{"a", "b", "WARNING: c", "d", "e", "f", "g", "h"}}
-	expect.Equal(t, "the text", f.report().Findings[0].Text, "Lost in a recovery: WARNING: c; h; g; f; e; … (losses)")
+	expect.Equal(t, "the text", f.report().Findings[0].Text.String(), "Lost in a recovery: WARNING: c; h; g; f; e; … (losses)")
 }
 
 func TestLostCertificateHidesNoOtherDamagedTable(t *testing.T) {
@@ -144,6 +144,7 @@ func TestLostCertificateNamesTheTablesThatSomebodyChanged(t *testing.T) {
 
 	causes := f.report().Causes()
 	expect.Equal(t, "the number of causes", len(causes), 1)
-	expect.Contains(t, "the text", causes[0].Text, "somebody else has written to these tables of the database: certificate, inventory")
-	expect.Contains(t, "the text", causes[0].Text, "only CRLs are signed: entry 3: a row is missing")
+	expect.Contains(t, "the text", causes[0].Text.String(),
+		"somebody else has written to these tables of the database: certificate, inventory")
+	expect.Contains(t, "the text", causes[0].Text.String(), "only CRLs are signed: entry 3: a row is missing")
 }

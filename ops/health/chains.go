@@ -12,6 +12,7 @@ import (
 	"chancery/feature/healthcheck"
 	"chancery/internal/certfile"
 	"chancery/internal/event"
+	"chancery/internal/phrase"
 	"chancery/internal/plaintext"
 )
 
@@ -108,13 +109,13 @@ func (e revocationChecks) escaped() {
 	f := healthcheck.Finding{Kind: RevocationEscaped, Severity: healthcheck.Warning}
 	switch {
 	case len(e.Chains.Escaped) > 0:
-		f.Text = healthcheck.Say("Certificates that are valid although their renewal chain or key was revoked: %d, among them %s",
+		f.Text = phrase.Of("Certificates that are valid although their renewal chain or key was revoked: %d, among them %s",
 			len(e.Chains.Escaped), someCertificates(e.Chains.Escaped))
-		f.Remedy = healthcheck.Say("List them with --dry-run, replace those whose holders are to keep access, and revoke them: %s",
+		f.Remedy = phrase.Of("List them with --dry-run, replace those whose holders are to keep access, and revoke them: %s",
 			"chancery cert revoke --escaped")
 	case e.Chains.Unread != nil && e.Unread == nil:
-		f.Text = healthcheck.Say("Renewal chains cannot be checked: %s", e.Chains.Unread.Error())
-		f.Remedy = "chancery doctor"
+		f.Text = phrase.Of("Renewal chains cannot be checked: %s", e.Chains.Unread)
+		f.Remedy = phrase.Literal("chancery doctor")
 		f.Err = e.Chains.Unread
 	default:
 		return
@@ -131,9 +132,9 @@ func (e accessChecks) renewals() {
 			}
 		}
 
-		f.Text = healthcheck.Say("Certificates that no longer renew, because their requester has lost access: %d, among them %s",
+		f.Text = phrase.Of("Certificates that no longer renew, because their requester has lost access: %d, among them %s",
 			len(orphaned), someCertificates(orphaned))
-		f.Remedy = healthcheck.Say("Before %s, issue new certificates to the holders that are to keep access, and revoke the others: %s",
+		f.Remedy = phrase.Of("Before %s, issue new certificates to the holders that are to keep access, and revoke the others: %s",
 			healthcheck.Date(f.Ends), listCommand(orphaned))
 		e.add(f)
 	}
@@ -141,9 +142,9 @@ func (e accessChecks) renewals() {
 	if endless := e.Chains.Endless; len(endless) > 0 {
 		e.add(healthcheck.Finding{
 			Kind: RenewalEndless, Severity: healthcheck.Warning,
-			Text: healthcheck.Say("Certificates that renew beyond the end that was chosen for them: %d, among them %s",
+			Text: phrase.Of("Certificates that renew beyond the end that was chosen for them: %d, among them %s",
 				len(endless), someCertificates(endless)),
-			Remedy: healthcheck.Say("Issue those that are to renew again with --renewable, and revoke the others: %s",
+			Remedy: phrase.Of("Issue those that are to renew again with --renewable, and revoke the others: %s",
 				listCommand(endless)),
 		})
 	}

@@ -39,8 +39,8 @@ func TestChainsThatNeedADecisionAreFindings(t *testing.T) {
 			}
 			found := e.report.Findings[0]
 			expect.Equal(t, "the kind", found.Kind, test.kind)
-			expect.Contains(t, "the text", found.Text, test.text)
-			expect.Contains(t, "the remedy", found.Remedy, test.remedy)
+			expect.Contains(t, "the text", found.Text.String(), test.text)
+			expect.Contains(t, "the remedy", found.Remedy.String(), test.remedy)
 		})
 	}
 }

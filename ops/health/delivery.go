@@ -7,6 +7,7 @@ import (
 	"chancery/feature/healthcheck"
 	"chancery/internal/awsauth"
 	"chancery/internal/event"
+	"chancery/internal/phrase"
 	"chancery/ops/publish"
 )
 
@@ -33,13 +34,13 @@ func (e revocationChecks) deliveries() {
 
 		f := healthcheck.Finding{
 			Kind: NotificationsFail, Severity: healthcheck.Warning, Subject: target,
-			Text:   healthcheck.Say("Notifications do not reach %s", target),
-			Remedy: "chancery notices test " + target,
+			Text:   phrase.Of("Notifications do not reach %s", target),
+			Remedy: phrase.Literal("chancery notices test " + target),
 		}
 		if job.Kind == publish.JobKind {
 			f.Kind = CRLNotPublished
-			f.Text = healthcheck.Say("New CRLs do not reach %s, so clients that fetch them there miss revocations", target)
-			f.Remedy = healthcheck.Say("The server's log has the cause; check that entry of publish.targets")
+			f.Text = phrase.Of("New CRLs do not reach %s, so clients that fetch them there miss revocations", target)
+			f.Remedy = phrase.Of("The server's log has the cause; check that entry of publish.targets")
 
 			// Only a node that has tried knows what kind of failure it is. The others have its text.
 			cause := e.Uploads[job.Key]
@@ -47,9 +48,9 @@ func (e revocationChecks) deliveries() {
 				cause = errors.New(job.Error)
 			}
 			if cause != nil {
-				f.Text = healthcheck.Say("Clients that fetch CRLs at %s miss revocations, because the upload fails: %s", target,
-					cause.Error())
-				f.Remedy = bucketRemedy(cause, healthcheck.Say("Check that entry of publish.targets"))
+				f.Text = phrase.Of("Clients that fetch CRLs at %s miss revocations, because the upload fails: %s", target,
+					cause)
+				f.Remedy = bucketRemedy(cause, phrase.Of("Check that entry of publish.targets"))
 			}
 		}
 
@@ -60,18 +61,18 @@ func (e revocationChecks) deliveries() {
 const bucketPage = "docs/operating/backup.md#back-up-to-a-bucket"
 
 // bucketRemedy returns the remedy for a failure that is due to the credentials of a bucket, and otherwise the general remedy.
-func bucketRemedy(cause error, general string) string {
+func bucketRemedy(cause error, general phrase.Phrase) phrase.Phrase {
 	switch {
 	case errors.Is(cause, awsauth.ErrIncomplete):
-		return healthcheck.Say("Set the missing variable too, and restart the server; see %s", bucketPage)
+		return phrase.Of("Set the missing variable too, and restart the server; see %s", bucketPage)
 	case errors.Is(cause, awsauth.ErrRoleRefused):
-		return healthcheck.Say("Check that the AWS role exists, and that its trust policy admits this server; see %s", bucketPage)
+		return phrase.Of("Check that the AWS role exists, and that its trust policy admits this server; see %s", bucketPage)
 	case errors.Is(cause, awsauth.ErrSourceFailed):
-		return healthcheck.Say("Repair the source of AWS credentials named in the error; see %s", bucketPage)
+		return phrase.Of("Repair the source of AWS credentials named in the error; see %s", bucketPage)
 	case errors.Is(cause, awsauth.ErrMissing):
-		return healthcheck.Say("Give the server an AWS role, or give the bucket access_key and secret_key; see %s", bucketPage)
+		return phrase.Of("Give the server an AWS role, or give the bucket access_key and secret_key; see %s", bucketPage)
 	case errors.Is(cause, publish.ErrCredentialsRejected):
-		return healthcheck.Say("Renew the bucket's credentials, and restart the server if they are in variables; see %s", bucketPage)
+		return phrase.Of("Renew the bucket's credentials, and restart the server if they are in variables; see %s", bucketPage)
 	}
 	return general
 }

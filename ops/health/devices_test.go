@@ -8,6 +8,7 @@ import (
 	"chancery/ca"
 	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
+	"chancery/internal/phrase"
 	"chancery/ops/health"
 	"chancery/test/kit/expect"
 )
@@ -54,12 +55,12 @@ func findingAbout(t *testing.T, r healthcheck.Route) healthcheck.Finding {
 }
 
 func TestExpiredRootOfDevicesIsCalledExpired(t *testing.T) {
-	expect.Contains(t, "the finding", findingAbout(t, healthcheck.Route{RootsEnd: start}).Text, "expired on")
+	expect.Contains(t, "the finding", findingAbout(t, healthcheck.Route{RootsEnd: start}).Text.String(), "expired on")
 }
 
 func TestARouteMayBringItsRemedy(t *testing.T) {
 	for remedy, want := range map[string]string{"": "Correct the policy: chancery apply -f DIR", "Ask Microsoft": "Ask Microsoft"} {
-		if got := findingAbout(t, healthcheck.Route{Err: errors.New("no"), Remedy: remedy}).Remedy; got != want {
+		if got := findingAbout(t, healthcheck.Route{Err: errors.New("no"), Remedy: phrase.Plain(remedy)}).Remedy; got.String() != want {
 			t.Errorf("the cure is %q, want %q", got, want)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"chancery/ca/endpoint"
 	"chancery/feature/healthcheck"
 	"chancery/internal/event"
+	"chancery/internal/phrase"
 )
 
 // EndpointBroken reports that clients would fail to connect to a TLS endpoint that you monitor. This is a warning, because the CA
@@ -13,18 +14,18 @@ var EndpointBroken = &healthcheck.Kind{Name: "endpoint", Job: healthcheck.Access
 func (e accessChecks) endpoints() {
 	for _, broken := range e.BrokenEndpoints {
 		f := healthcheck.Finding{Kind: EndpointBroken, Severity: healthcheck.Warning, Subject: broken.String()}
-		f.Remedy = healthcheck.Say("Install a new certificate there, with its chain")
+		f.Remedy = phrase.Of("Install a new certificate there, with its chain")
 
 		switch broken.Status {
 		case endpoint.Unreachable:
-			f.Text = healthcheck.Say("The endpoint %s cannot be reached: %s", f.Subject, broken.Problem)
-			f.Remedy = healthcheck.Say("Check the service, or remove it from the list of endpoints")
+			f.Text = phrase.Of("The endpoint %s cannot be reached: %s", f.Subject, phrase.Message(broken.Problem))
+			f.Remedy = phrase.Of("Check the service, or remove it from the list of endpoints")
 		case endpoint.Revoked:
-			f.Text = healthcheck.Say("The endpoint %s serves a revoked certificate", f.Subject)
+			f.Text = phrase.Of("The endpoint %s serves a revoked certificate", f.Subject)
 		case endpoint.Expired:
-			f.Text = healthcheck.Say("The endpoint %s serves an expired certificate", f.Subject)
+			f.Text = phrase.Of("The endpoint %s serves an expired certificate", f.Subject)
 		default:
-			f.Text = healthcheck.Say("Clients refuse the certificate of the endpoint %s: %s", f.Subject, string(broken.Status))
+			f.Text = phrase.Of("Clients refuse the certificate of the endpoint %s: %s", f.Subject, string(broken.Status))
 		}
 
 		e.add(f)

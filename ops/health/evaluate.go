@@ -9,6 +9,7 @@ import (
 	"chancery/audit"
 	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
+	"chancery/internal/phrase"
 )
 
 // Evaluate makes the report for a set of facts.
@@ -100,22 +101,24 @@ func (e *evaluation) keyObstacle(name string) *healthcheck.Obstacle {
 	k := e.keyByName[name]
 	switch {
 	case k == nil || k.State == hsmstore.KeyDestroyed:
-		return &healthcheck.Obstacle{Why: healthcheck.Say("the key %s does not exist any more", name), Remedy: "chancery key list"}
+		return &healthcheck.Obstacle{
+			Why: phrase.Of("the key %s does not exist any more", name), Remedy: phrase.Literal("chancery key list"),
+		}
 	case k.State == hsmstore.KeyDisabled && (len(k.Members) > 0 || k.Purpose == audit.PurposeEncryption):
 		return &healthcheck.Obstacle{
-			Why: healthcheck.Say("the key %s is disabled", name), Remedy: "chancery key enable " + name + " --reason TEXT",
+			Why: phrase.Of("the key %s is disabled", name), Remedy: phrase.Literal("chancery key enable " + name + " --reason TEXT"),
 		}
 	case k.Lost():
-		return &healthcheck.Obstacle{Why: healthcheck.Say("the key %s was lost with its HSMs", name), Remedy: e.lostKeyRemedy(k)}
+		return &healthcheck.Obstacle{Why: phrase.Of("the key %s was lost with its HSMs", name), Remedy: e.lostKeyRemedy(k)}
 	case k.State == hsmstore.KeyQuarantined:
 		return &healthcheck.Obstacle{
-			Why:    healthcheck.Say("the key %s reused an ECDSA nonce and is quarantined", name),
-			Remedy: healthcheck.Say("Revoke everything that it signed, and replace it"),
+			Why:    phrase.Of("the key %s reused an ECDSA nonce and is quarantined", name),
+			Remedy: phrase.Of("Revoke everything that it signed, and replace it"),
 		}
 	case k.State == hsmstore.KeyUnproved:
 		return &healthcheck.Obstacle{
-			Why:    healthcheck.Say("the key %s has not been verified on every HSM", name),
-			Remedy: healthcheck.Say("Repeat the request that creates this key, or remove the key: %s", "chancery key destroy "+name),
+			Why:    phrase.Of("the key %s has not been verified on every HSM", name),
+			Remedy: phrase.Of("Repeat the request that creates this key, or remove the key: %s", "chancery key destroy "+name),
 		}
 	case len(k.Ready) > 0 && k.Unwitnessed != nil:
 		return unwitnessed(k)
@@ -126,15 +129,16 @@ func (e *evaluation) keyObstacle(name string) *healthcheck.Obstacle {
 	for _, m := range e.HSMs {
 		if m.Role == hsmstore.RoleOffline && slices.Contains(k.Members, m.Name) {
 			return &healthcheck.Obstacle{
-				Why:     healthcheck.Say("the key %s is on the offline HSM %s", name, m.Name),
-				Remedy:  "chancery hsm activate " + m.Name + " --reason TEXT",
+				Why:     phrase.Of("the key %s is on the offline HSM %s", name, m.Name),
+				Remedy:  phrase.Literal("chancery hsm activate " + m.Name + " --reason TEXT"),
 				Offline: true,
 			}
 		}
 	}
 
 	return &healthcheck.Obstacle{
-		Why: healthcheck.Say("no HSM that holds the key %s can use it", name), Remedy: "chancery doctor", Err: hsmstore.ErrUnavailable,
+		Why: phrase.Of("no HSM that holds the key %s can use it", name), Remedy: phrase.Literal("chancery doctor"),
+		Err: hsmstore.ErrUnavailable,
 	}
 }
 

@@ -412,7 +412,7 @@ func TestJudge(t *testing.T) {
 		}
 
 		for _, one := range r.Findings {
-			if one.Text == "" || one.Remedy == "" || strings.Contains(one.Text+one.Remedy, "%!") {
+			if one.Text.IsZero() || one.Remedy.IsZero() || strings.Contains(one.Text.String()+one.Remedy.String(), "%!") {
 				t.Errorf("%s: text %q, remedy %q", c.name, one.Text, one.Remedy)
 			}
 			manual.Read(t, doclink.Check(one.Kind.Name)) // fails unless the link of the finding works
@@ -452,7 +452,7 @@ func TestRemediesOfKeys(t *testing.T) {
 		lose(f, c.lost...)
 		c.change(f)
 		r := f.report()
-		if first, _, _ := strings.Cut(found(r), ", "); first != c.want || !strings.Contains(r.Findings[0].Remedy, c.remedy) {
+		if first, _, _ := strings.Cut(found(r), ", "); first != c.want || !strings.Contains(r.Findings[0].Remedy.String(), c.remedy) {
 			t.Errorf("lost %v: want %s with the remedy %q, found %+v", c.lost, c.want, c.remedy, r.Findings)
 		}
 	}
@@ -480,8 +480,8 @@ func TestCredentialsOfBucketsHaveACauseAndARemedy(t *testing.T) {
 			f := sound(year)
 			fail(f, fmt.Errorf("sending: %w", cause))
 			finding := f.report().Findings[0]
-			expect.Contains(t, "the finding about "+place, finding.Text, cause.Error())
-			expect.Contains(t, "its remedy", finding.Remedy, remedy)
+			expect.Contains(t, "the finding about "+place, finding.Text.String(), cause.Error())
+			expect.Contains(t, "its remedy", finding.Remedy.String(), remedy)
 		}
 	}
 }
@@ -489,7 +489,7 @@ func TestCredentialsOfBucketsHaveACauseAndARemedy(t *testing.T) {
 func TestUploadThatFailedOnAnotherNodeHasItsCause(t *testing.T) {
 	f := sound(year)
 	f.Retried = []jobs.Job{{Kind: publish.JobKind, Key: "cdn/ab/0", Error: "issuing.crl to cdn: no such host"}}
-	expect.Contains(t, "the finding", f.report().Findings[0].Text, "issuing.crl to cdn: no such host")
+	expect.Contains(t, "the finding", f.report().Findings[0].Text.String(), "issuing.crl to cdn: no such host")
 }
 
 func TestSummariesAgreeWithTheState(t *testing.T) {

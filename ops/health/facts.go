@@ -66,8 +66,8 @@ type Live struct {
 // OwnCertificate is the certificate with which the server answers.
 type OwnCertificate struct {
 	HTTPS      *x509.Certificate
-	Stopgap    bool   // the certificate is self-signed
-	NotRenewed string // why the last renewal failed; "": it did not
+	Stopgap    bool  // the certificate is self-signed
+	NotRenewed error // why the last renewal failed
 }
 
 // Probed are the facts that take a write to find out.

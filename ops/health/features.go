@@ -2,6 +2,7 @@ package health
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -200,7 +201,7 @@ func (e featureChecks) unusedFeatures() {
 
 	e.report.Notes = append(e.report.Notes, api.Note{
 		Check:  noteFeaturesUnused,
-		Text:   healthcheck.Say("These features are enabled, but appear to be unused: %s", feature.Only(e.Use.Unused...)),
-		Remedy: healthcheck.Say("To disable them, restart the server with the setting features: %s", feature.Only(e.Use.Used...)),
+		Text:   fmt.Sprintf("These features are enabled, but appear to be unused: %s", feature.Only(e.Use.Unused...)),
+		Remedy: fmt.Sprintf("To disable them, restart the server with the setting features: %s", feature.Only(e.Use.Used...)),
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 	"chancery/internal/event"
+	"chancery/internal/phrase"
 )
 
 // issuerChecks evaluate whether the CAs can issue certificates, and when they expire.
@@ -68,22 +69,22 @@ func (e *evaluation) chainOf(i *Issuer) (chain []*Issuer) {
 func (e *evaluation) issuerObstacle(name string) *healthcheck.Obstacle {
 	i := e.issuerByName[name]
 	if i == nil {
-		return &healthcheck.Obstacle{Why: healthcheck.Say("there is no issuer %s", name), Remedy: "chancery ca list"}
+		return &healthcheck.Obstacle{Why: phrase.Of("there is no issuer %s", name), Remedy: phrase.Literal("chancery ca list")}
 	}
 
 	for _, up := range e.chainOf(i) {
 		switch {
 		case up.Revoked:
-			return &healthcheck.Obstacle{Why: healthcheck.Say("the certificate of %s is revoked", up.Name), Remedy: e.successorRemedy(up)}
+			return &healthcheck.Obstacle{Why: phrase.Of("the certificate of %s is revoked", up.Name), Remedy: e.successorRemedy(up)}
 		case e.Now.After(up.NotAfter):
 			return &healthcheck.Obstacle{
-				Why:    healthcheck.Say("the certificate of %s expired at %s", up.Name, healthcheck.Date(up.NotAfter)),
+				Why:    phrase.Of("the certificate of %s expired at %s", up.Name, healthcheck.Date(up.NotAfter)),
 				Remedy: e.successorRemedy(up),
 			}
 		case e.Now.Before(up.NotBefore):
 			return &healthcheck.Obstacle{
-				Why:    healthcheck.Say("the certificate of %s is not valid before %s", up.Name, healthcheck.Date(up.NotBefore)),
-				Remedy: healthcheck.Say("Check the clock, and if it is right: %s", e.successorRemedy(up)),
+				Why:    phrase.Of("the certificate of %s is not valid before %s", up.Name, healthcheck.Date(up.NotBefore)),
+				Remedy: phrase.Of("Check the clock, and if it is right: %s", e.successorRemedy(up)),
 			}
 		}
 	}
@@ -91,12 +92,12 @@ func (e *evaluation) issuerObstacle(name string) *healthcheck.Obstacle {
 	switch {
 	case i.Closed:
 		return &healthcheck.Obstacle{
-			Why:    healthcheck.Say("it is closed"),
-			Remedy: healthcheck.Say("Name another issuer in these policies: %s", "chancery apply -f DIR"),
+			Why:    phrase.Of("it is closed"),
+			Remedy: phrase.Of("Name another issuer in these policies: %s", "chancery apply -f DIR"),
 		}
 	case i.Halted:
 		return &healthcheck.Obstacle{
-			Why: healthcheck.Say("its CRL is incorrect and has not been reissued yet"), Remedy: "chancery audit verify",
+			Why: phrase.Of("its CRL is incorrect and has not been reissued yet"), Remedy: phrase.Literal("chancery audit verify"),
 			Err: integrity.ErrOverdue,
 		}
 	}
@@ -131,8 +132,8 @@ func (e issuerChecks) issuance() {
 			works[name] = false
 			e.add(healthcheck.Finding{
 				Kind: RouteBroken, Severity: healthcheck.Broken, Subject: name, Err: r.Err,
-				Text:   healthcheck.Say("Every request to %s is refused: %s", name, r.Err),
-				Remedy: cmp.Or(r.Remedy, healthcheck.Say("Correct the policy: %s", "chancery apply -f DIR")),
+				Text:   phrase.Of("Every request to %s is refused: %s", name, r.Err),
+				Remedy: r.Remedy.Or(phrase.Of("Correct the policy: %s", "chancery apply -f DIR")),
 				Public: "a profile or provisioner cannot issue certificates",
 			})
 			continue
@@ -164,7 +165,7 @@ func (e issuerChecks) issuance() {
 			o := e.issuerObstacle(r.Issuer)
 			e.add(healthcheck.Finding{
 				Kind: IssuerStopped, Severity: healthcheck.Broken, Subject: r.Issuer, Affects: affects,
-				Text:   healthcheck.Say("The issuer %s signs no certificates: %s", r.Issuer, o.Why),
+				Text:   phrase.Of("The issuer %s signs no certificates: %s", r.Issuer, o.Why),
 				Remedy: o.Remedy, Err: o.Err,
 				Public: "the issuer " + r.Issuer + " signs no certificates",
 			})
@@ -197,7 +198,7 @@ func (e issuerChecks) issuance() {
 func (e issuerChecks) stoppedByKey(r healthcheck.Route, o *healthcheck.Obstacle) healthcheck.Finding {
 	f := healthcheck.Finding{
 		Kind: RouteBroken, Severity: healthcheck.Warning, Subject: nameOf(r), Remedy: o.Remedy, Err: o.Err,
-		Text: healthcheck.Say("Every request to %s is refused: %s", nameOf(r), o.Why),
+		Text: phrase.Of("Every request to %s is refused: %s", nameOf(r), o.Why),
 	}
 	if k := e.keyByName[r.Key]; k == nil || k.State != hsmstore.KeyDisabled {
 		f.Severity = healthcheck.Broken
@@ -233,12 +234,12 @@ func (e issuerChecks) deviceRootEnds() {
 		ends := healthcheck.Date(r.RootsEnd)
 		f := healthcheck.Finding{
 			Kind: DeviceRootEnds, Severity: healthcheck.Warning, Subject: name, Ends: r.RootsEnd,
-			Text:   healthcheck.Say("A root CA trusted for the devices of %s expires on %s", name, ends),
-			Remedy: healthcheck.Say("Add the new root to the policy: %s", "chancery apply -f DIR"),
+			Text:   phrase.Of("A root CA trusted for the devices of %s expires on %s", name, ends),
+			Remedy: phrase.Of("Add the new root to the policy: %s", "chancery apply -f DIR"),
 		}
 		if e.within(0, r.RootsEnd) {
 			f.Severity = healthcheck.Broken
-			f.Text = healthcheck.Say("A root CA trusted for the devices of %s expired on %s, so these devices are refused", name, ends)
+			f.Text = phrase.Of("A root CA trusted for the devices of %s expired on %s, so these devices are refused", name, ends)
 			f.Public = "a root CA trusted for devices has expired"
 		}
 		e.add(f)
@@ -314,14 +315,14 @@ func (e issuerChecks) issuerEnds() {
 
 		if len(shortened) > 0 {
 			f.Kind, f.Affects = IssuerShortens, shortened
-			f.Text = healthcheck.Say("Certificates from %s are shortened, because its chain expires at %s", i.Name,
+			f.Text = phrase.Of("Certificates from %s are shortened, because its chain expires at %s", i.Name,
 				healthcheck.Date(i.NotAfter))
 			e.add(f)
 		}
 
 		if e.within(healthcheck.Horizon, i.NotAfter) {
 			f.Kind, f.Affects = IssuerEnds, all
-			f.Text = healthcheck.Say("Clients reject all certificates of %s from %s, when its chain expires", i.Name,
+			f.Text = phrase.Of("Clients reject all certificates of %s from %s, when its chain expires", i.Name,
 				healthcheck.Date(i.NotAfter))
 			e.add(f)
 		}
@@ -346,9 +347,9 @@ func (e issuerChecks) subordinateEnds() {
 			renew := "chancery ca sign " + s.Name + " --csr FILE"
 			e.add(healthcheck.Finding{
 				Kind: SubordinateEnds, Severity: healthcheck.Warning, Subject: s.Name, Ends: ends,
-				Text: healthcheck.Say("Clients reject all certificates of %s from %s, when its chain expires", s.Name,
+				Text: phrase.Of("Clients reject all certificates of %s from %s, when its chain expires", s.Name,
 					healthcheck.Date(ends)),
-				Remedy: healthcheck.Say("Have its owner create a new CSR, or revoke it if it is no longer used: %s", renew),
+				Remedy: phrase.Of("Have its owner create a new CSR, or revoke it if it is no longer used: %s", renew),
 			})
 		}
 	}
@@ -363,7 +364,7 @@ func (e *evaluation) routeObstacle(profile, issuer string) *healthcheck.Obstacle
 
 	r := e.Routes[at]
 	if r.Err != nil && issuer == "" {
-		return &healthcheck.Obstacle{Why: r.Err.Error(), Remedy: healthcheck.Say("Correct the policy: %s", "chancery apply -f DIR")}
+		return &healthcheck.Obstacle{Why: phrase.OfError(r.Err), Remedy: phrase.Of("Correct the policy: %s", "chancery apply -f DIR")}
 	}
 	issuer = cmp.Or(issuer, r.Issuer)
 	if i := e.issuerByName[issuer]; i != nil && i.Closed && !i.Revoked && e.Now.Before(i.NotAfter) {

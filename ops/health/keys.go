@@ -10,6 +10,7 @@ import (
 	"chancery/hsmstore/drift"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/event"
+	"chancery/internal/phrase"
 )
 
 // keyChecks evaluate the keys, their rotation and their signing limits.
@@ -85,7 +86,7 @@ func (e keyChecks) keys() {
 		}
 		f := healthcheck.Finding{
 			Kind: healthcheck.KeyStopped, Severity: healthcheck.Broken, Subject: k.Name, Remedy: o.Remedy, Public: healthcheck.SomeKey,
-			Text: healthcheck.Say("Requests that need %s are refused: %s", k.Name, o.Why), Err: o.Err,
+			Text: phrase.Of("Requests that need %s are refused: %s", k.Name, o.Why), Err: o.Err,
 		}
 		switch {
 		case elsewhere[k.Name], k.Purpose == audit.PurposeEncryption && (k.State == hsmstore.KeyDisabled || k.Lost()):
@@ -105,8 +106,8 @@ func (e keyChecks) keys() {
 	for _, d := range e.Drift {
 		if d.Kind == drift.PIN {
 			e.add(healthcheck.Finding{
-				Kind: HSMPIN, Severity: healthcheck.Warning, Subject: d.HSM, Remedy: d.Remedy,
-				Text: healthcheck.Say("This server would not start again, because it could not log in on HSM %s: %s", d.HSM, d.Detail),
+				Kind: HSMPIN, Severity: healthcheck.Warning, Subject: d.HSM, Remedy: phrase.Plain(d.Remedy),
+				Text: phrase.Of("This server would not start again, because it could not log in on HSM %s: %s", d.HSM, d.Detail),
 			})
 			continue
 		}
@@ -114,8 +115,8 @@ func (e keyChecks) keys() {
 			continue
 		}
 		e.add(healthcheck.Finding{
-			Kind: KeyDrift, Severity: healthcheck.Warning, Subject: d.Key + " on " + d.HSM, Remedy: d.Remedy,
-			Text: healthcheck.Say("An HSM differs from what the audit log records: %s", d),
+			Kind: KeyDrift, Severity: healthcheck.Warning, Subject: d.Key + " on " + d.HSM, Remedy: phrase.Plain(d.Remedy),
+			Text: phrase.Of("An HSM differs from what the audit log records: %s", d),
 		})
 	}
 
@@ -143,20 +144,20 @@ func (r *Report) IfDisabled(key string) []healthcheck.Finding {
 
 	known := map[string]bool{}
 	for _, f := range r.Findings {
-		known[f.Text] = true
+		known[f.Text.String()] = true
 	}
 
 	return slices.DeleteFunc(Evaluate(&facts).Shown(), func(f healthcheck.Finding) bool {
-		return f.Kind == healthcheck.KeyStopped || known[f.Text]
+		return f.Kind == healthcheck.KeyStopped || known[f.Text.String()]
 	})
 }
 
 // StopsWith is [Report.IfDisabled] in sentences.
-func (r *Report) StopsWith(key string) (out []string) {
+func (r *Report) StopsWith(key string) (out []phrase.Phrase) {
 	for _, f := range r.IfDisabled(key) {
 		out = append(out, f.Text)
 		if len(f.Affects) > 0 {
-			out = append(out, healthcheck.Say("That affects %s", strings.Join(f.Affects, ", ")))
+			out = append(out, phrase.Of("That affects %s", strings.Join(f.Affects, ", ")))
 		}
 	}
 	return out

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"chancery/feature/healthcheck"
+	"chancery/internal/phrase"
 	"chancery/internal/plaintext"
 )
 
@@ -69,7 +70,7 @@ func (e backupChecks) recoveryLosses() {
 	remove := "sudo rm " + plaintext.ShellQuote(e.Losses.File)
 	e.add(healthcheck.Finding{
 		Kind: RecoveryLosses, Severity: healthcheck.Warning, Subject: "recovery",
-		Text:   healthcheck.Say("Lost in a recovery: %s", strings.Join(lines, "; ")),
-		Remedy: healthcheck.Say("Deal with each loss in this list, then delete the list: %s", remove),
+		Text:   phrase.Of("Lost in a recovery: %s", strings.Join(lines, "; ")),
+		Remedy: phrase.Of("Deal with each loss in this list, then delete the list: %s", remove),
 	})
 }

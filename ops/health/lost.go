@@ -4,24 +4,24 @@ import (
 	"slices"
 
 	"chancery/audit"
-	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
+	"chancery/internal/phrase"
 )
 
 // lostKeyRemedy returns the next step after the loss of a key.
-func (e *evaluation) lostKeyRemedy(k *hsmstore.KeyInfo) string {
+func (e *evaluation) lostKeyRemedy(k *hsmstore.KeyInfo) phrase.Phrase {
 	if at := slices.IndexFunc(e.Issuers, func(i Issuer) bool { return i.Key == k.Name }); at >= 0 {
 		return e.lostIssuerRemedy(&e.Issuers[at])
 	}
 	if k.Purpose == audit.PurposeEncryption {
-		return healthcheck.Say("Data encrypted with this key cannot be decrypted. Record that the key is gone: %s",
+		return phrase.Of("Data encrypted with this key cannot be decrypted. Record that the key is gone: %s",
 			"chancery key destroy "+k.Name)
 	}
-	return healthcheck.Say("Replace it with a new key, then record that this key is gone: %s", "chancery key destroy "+k.Name)
+	return phrase.Of("Replace it with a new key, then record that this key is gone: %s", "chancery key destroy "+k.Name)
 }
 
 // lostIssuerRemedy returns the next step for an issuer whose key is lost. CAs are replaced from the top down.
-func (e *evaluation) lostIssuerRemedy(i *Issuer) string {
+func (e *evaluation) lostIssuerRemedy(i *Issuer) phrase.Phrase {
 	for _, up := range e.chainOf(i) {
 		if up.Lost && up.Successor == "" {
 			i = up
@@ -36,17 +36,17 @@ func (e *evaluation) lostIssuerRemedy(i *Issuer) string {
 	parent := e.issuerByName[i.Parent]
 	switch {
 	case i.External:
-		return healthcheck.Say("Repeat this command until the rotation is complete: %s", rotate+" --compromised")
+		return phrase.Of("Repeat this command until the rotation is complete: %s", rotate+" --compromised")
 	case parent == i && i.Successor != "":
-		return healthcheck.Say("Replace it with another CA, and close this CA: %s", "chancery ceremony run FILE; chancery apply -f DIR")
+		return phrase.Of("Replace it with another CA, and close this CA: %s", "chancery ceremony run FILE; chancery apply -f DIR")
 	case parent == i:
-		return rotate
+		return phrase.Literal(rotate)
 	case parent != nil && parent.Lost && parent.Parent == parent.Name && !parent.External:
-		return healthcheck.Say("Have every client trust the root %s. Then repeat this command until the rotation is complete: %s",
+		return phrase.Of("Have every client trust the root %s. Then repeat this command until the rotation is complete: %s",
 			parent.Successor, rotate+" --compromised")
 	}
 
-	return healthcheck.Say("Repeat this command until the rotation is complete: %s", rotate+" --compromised")
+	return phrase.Of("Repeat this command until the rotation is complete: %s", rotate+" --compromised")
 }
 
 // openBelow returns the highest open issuer below one, or nil.

@@ -6,6 +6,7 @@ import (
 	"chancery/admin/patterns"
 	"chancery/admin/requesters"
 	"chancery/feature/healthcheck"
+	"chancery/internal/phrase"
 )
 
 // MatchesNobody reports that a stored policy contains a requester name or another pattern that can never match. See
@@ -51,17 +52,17 @@ func (e accessChecks) policyMistakes() {
 	for _, m := range e.PolicyMistakes {
 		e.add(healthcheck.Finding{
 			Kind: MatchesNobody, Severity: healthcheck.Warning, Subject: m.Policy,
-			Text: healthcheck.Say("In the policy %s, %q in %s matches nobody, so it has no effect",
+			Text: phrase.Of("In the policy %s, %q in %s matches nobody, so it has no effect",
 				m.Policy, m.Pattern, m.Member),
-			Remedy: healthcheck.Say("Write one of %s, then: %s", m.Hint, "chancery apply -f DIR"),
+			Remedy: phrase.Of("Write one of %s, then: %s", m.Hint, "chancery apply -f DIR"),
 		})
 	}
 
 	for _, m := range e.PatternMistakes {
 		e.add(healthcheck.Finding{
 			Kind: MatchesNobody, Severity: healthcheck.Warning, Subject: m.Policy,
-			Text:   healthcheck.Say("In the policy %s, %q in %s matches nothing: %s", m.Policy, m.Pattern, m.Member, m.Why),
-			Remedy: healthcheck.Say("Correct the pattern, then: %s", "chancery apply -f DIR"),
+			Text:   phrase.Of("In the policy %s, %q in %s matches nothing: %s", m.Policy, m.Pattern, m.Member, phrase.Message(m.Why)),
+			Remedy: phrase.Of("Correct the pattern, then: %s", "chancery apply -f DIR"),
 		})
 	}
 }

@@ -2,6 +2,7 @@ package health
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"chancery/audit/integrity"
 	"chancery/feature/healthcheck"
 	"chancery/internal/event"
+	"chancery/internal/phrase"
 )
 
 // ProtectionPage is the page of the manual about the protection of the database.
@@ -47,11 +49,11 @@ func isOtherTable(table string) bool {
 // damaged tables, so it names them too.
 func (e serverChecks) describeLostCertificate(f *healthcheck.Finding, alarm integrity.Alarm) {
 	// The key is kept off site, and the node still signs CRLs while somebody fetches it.
-	f.Remedy = healthcheck.Say("Fetch the recovery key. Then stop this node, and run %s", "chancery audit repair --key FILE")
+	f.Remedy = phrase.Of("Fetch the recovery key. Then stop this node, and run %s", "chancery audit repair --key FILE")
 	f.Explains = append(f.Explains, errDamagedTables)
 
 	if damaged := e.Protection.Damaged; len(damaged) > 0 {
-		f.Text = healthcheck.Say(
+		f.Text = phrase.Of(
 			"Rows are damaged, and only CRLs are signed: %s; somebody else has written to these tables of the database: %s",
 			alarm.Describe(), strings.Join(damaged, ", "))
 	}
@@ -61,37 +63,37 @@ func (e serverChecks) damagedTables() {
 	finding := healthcheck.Finding{Kind: DatabaseRows, Severity: healthcheck.Broken, Subject: "database"}
 	switch p := e.Protection; {
 	case len(p.Damaged) > 0:
-		finding.Text = healthcheck.Say("Somebody else has written to these tables of the database: %s", strings.Join(p.Damaged, ", "))
+		finding.Text = phrase.Of("Somebody else has written to these tables of the database: %s", strings.Join(p.Damaged, ", "))
 		if !slices.ContainsFunc(p.Damaged, isOtherTable) {
 			finding.Err = errDamagedTables
 		}
 	case p.Unchecked != nil:
-		finding.Text = healthcheck.Say("The tables of the database cannot be checked: %s", p.Unchecked)
+		finding.Text = phrase.Of("The tables of the database cannot be checked: %s", p.Unchecked)
 		finding.Err = p.Unchecked
 	default:
 		return
 	}
 
-	finding.Remedy = healthcheck.Say("Find out who can write to the database. Then stop this node, and run %s", "chancery audit repair")
+	finding.Remedy = phrase.Of("Find out who can write to the database. Then stop this node, and run %s", "chancery audit repair")
 	e.add(finding)
 }
 
 func (e serverChecks) protection() {
 	note := api.Note{
 		Check: noteDatabaseUnprotected,
-		Text:  healthcheck.Say("Anyone who can write to the database can get certificates, signatures and plaintext"),
+		Text:  "Anyone who can write to the database can get certificates, signatures and plaintext",
 	}
 
 	switch p := e.Protection; {
 	case p.LacksSecret:
-		note.Remedy = healthcheck.Say("To give all nodes a database secret, follow %s", ProtectionPage)
+		note.Remedy = fmt.Sprintf("To give all nodes a database secret, follow %s", ProtectionPage)
 	case p.Waits:
-		note.Remedy = healthcheck.Say("The protection begins once all running nodes are upgraded and have the same database secret")
+		note.Remedy = "The protection begins once all running nodes are upgraded and have the same database secret"
 	case e.Now.Sub(p.Adopted) < reviewTime:
 		note.Check = noteDatabaseAdopted
-		note.Text = healthcheck.Say("On %s these database rows were accepted without verification: %s",
+		note.Text = fmt.Sprintf("On %s these database rows were accepted without verification: %s",
 			healthcheck.Date(p.Adopted), strings.Join(p.ToReview, ", "))
-		note.Remedy = healthcheck.Say("Review them for entries that nobody requested; see %s", ProtectionPage)
+		note.Remedy = fmt.Sprintf("Review them for entries that nobody requested; see %s", ProtectionPage)
 	default:
 		return
 	}

@@ -10,6 +10,7 @@ import (
 	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 	"chancery/hsmstore/batching"
+	"chancery/internal/phrase"
 )
 
 // QuotaSpent reports that a key has reached the limit `per_hour` of its policy, or the hourly rate of its signing limit on this node.
@@ -51,16 +52,16 @@ func (e keyChecks) quotas() {
 		case q.Total > 0 && q.InAll >= q.Total:
 			e.add(healthcheck.Finding{
 				Kind: QuotaSpent, Severity: healthcheck.Warning, Subject: q.Key,
-				Text: healthcheck.Say("Requests that need %s are refused: %s", q.Key,
-					healthcheck.Say("it has made all the signatures that its policy allows (%d)", q.Total)),
-				Remedy: healthcheck.Say("Raise %s in the policy of the key: %s", "total", "chancery apply -f DIR"),
+				Text: phrase.Of("Requests that need %s are refused: %s", q.Key,
+					phrase.Of("it has made all the signatures that its policy allows (%d)", q.Total)),
+				Remedy: phrase.Of("Raise %s in the policy of the key: %s", "total", "chancery apply -f DIR"),
 			})
 		case q.PerHour > 0 && q.InHour >= q.PerHour && e.Now.Before(e.QuotasFree):
 			e.add(healthcheck.Finding{
 				Kind: QuotaSpent, Severity: healthcheck.Broken, Subject: q.Key, Public: healthcheck.SomeKey,
-				Text: healthcheck.Say("Requests that need %s are refused until %s: its policy has an hourly limit of %d",
+				Text: phrase.Of("Requests that need %s are refused until %s: its policy has an hourly limit of %d",
 					q.Key, healthcheck.Date(e.QuotasFree), q.PerHour),
-				Remedy: healthcheck.Say("Raise %s in the policy of the key: %s", "per_hour", "chancery apply -f DIR"),
+				Remedy: phrase.Of("Raise %s in the policy of the key: %s", "per_hour", "chancery apply -f DIR"),
 			})
 		}
 	}
@@ -78,7 +79,7 @@ func (e keyChecks) spentRates() {
 		o := e.rateObstacle(counter)
 		e.add(healthcheck.Finding{
 			Kind: QuotaSpent, Severity: healthcheck.Broken, Subject: counter, Remedy: o.Remedy, Public: healthcheck.SomeKey,
-			Text: healthcheck.Say("Requests that need %s are refused: %s", counter, o.Why),
+			Text: phrase.Of("Requests that need %s are refused: %s", counter, o.Why),
 		})
 	}
 }
@@ -114,17 +115,17 @@ func (e *evaluation) hasFinding(kind *healthcheck.Kind, subject string) bool {
 }
 
 func (e *evaluation) rateObstacle(counter string) *healthcheck.Obstacle {
-	remedy := healthcheck.Say("Stop the client that sends too many requests, or raise %s in the key's policy, or %s in the CA's policy: %s",
+	remedy := phrase.Of("Stop the client that sends too many requests, or raise %s in the key's policy, or %s in the CA's policy: %s",
 		"per_hour", "ceiling.per_hour", "chancery apply -f DIR")
 
 	// Neither setting raises the rate of CRLs or of OCSP responses.
 	k := e.keyByName[counter]
 	if k == nil || k.Purpose == audit.PurposeOCSP {
-		remedy = healthcheck.Say("Stop the client that sends too many requests")
+		remedy = phrase.Of("Stop the client that sends too many requests")
 	}
 
 	return &healthcheck.Obstacle{
-		Why:    healthcheck.Say("the key %s has reached its hourly signing limit, until the next full hour", counter),
+		Why:    phrase.Of("the key %s has reached its hourly signing limit, until the next full hour", counter),
 		Remedy: remedy,
 		Until:  e.Now.Truncate(time.Hour).Add(time.Hour),
 	}

@@ -56,7 +56,7 @@ func TestRemedyOfASpentRateNamesOnlyASettingThatRaisesIt(t *testing.T) {
 		f.SpentRates = []string{counter}
 
 		namesSetting := slices.ContainsFunc(f.report().Findings, func(found healthcheck.Finding) bool {
-			return strings.Contains(found.Remedy, "per_hour")
+			return strings.Contains(found.Remedy.String(), "per_hour")
 		})
 		expect.Equal(t, "whether the cure for "+counter+" names per_hour", namesSetting, raises)
 	}

@@ -9,6 +9,7 @@ import (
 	"chancery/api"
 	"chancery/feature/healthcheck"
 	"chancery/internal/doclink"
+	"chancery/internal/phrase"
 	"chancery/ops/notifications"
 )
 
@@ -73,8 +74,8 @@ func (r *Report) Shown() (out []healthcheck.Finding) {
 		case n == healthcheck.MaxShown+1:
 			out = append(out, healthcheck.Finding{
 				Kind: f.Kind, Severity: f.Severity, Subject: "more", Cause: f.Cause,
-				Text:   healthcheck.Say("More findings of the kind %s: %d", f.Kind.Name, total[g]-healthcheck.MaxShown),
-				Remedy: healthcheck.Say("Fix the listed findings, then check again"),
+				Text:   phrase.Of("More findings of the kind %s: %d", f.Kind.Name, total[g]-healthcheck.MaxShown),
+				Remedy: phrase.Of("Fix the listed findings, then check again"),
 			})
 		}
 	}
@@ -93,8 +94,8 @@ func (r *Report) Status() api.Status {
 
 	for _, f := range r.Shown() {
 		out.Findings = append(out.Findings, api.Finding{
-			Job: string(f.Kind.Job), Check: f.Kind.Name, Severity: f.Severity.String(), Subject: f.Subject, Text: f.Text, Remedy: f.Remedy,
-			Cause: causeName(f), Affects: f.Affects, Ends: f.Ends.UTC(),
+			Job: string(f.Kind.Job), Check: f.Kind.Name, Severity: f.Severity.String(), Subject: f.Subject,
+			Text: f.Text.String(), Remedy: f.Remedy.String(), Cause: causeName(f), Affects: f.Affects, Ends: f.Ends.UTC(),
 		})
 	}
 
@@ -133,13 +134,13 @@ func (r *Report) Troubles(publicURL string) (out []notifications.Trouble) {
 			continue
 		}
 		subject := strings.NewReplacer("{subject}", f.Subject, "{node}", r.Node).Replace(cmp.Or(f.Kind.NotificationSubject, "{subject}"))
-		text := f.Text + "."
+		text := f.Text.String() + "."
 		if len(f.Affects) > 0 {
 			text += " Affected: " + strings.Join(f.Affects, ", ") + "."
 		}
 
 		trouble := notifications.Trouble{
-			Event: f.Kind.Event, Subject: subject, Text: text, Remedy: f.Remedy, Fatal: f.Kind == LedgerClosed,
+			Event: f.Kind.Event, Subject: subject, Text: text, Remedy: f.Remedy.String(), Fatal: f.Kind == LedgerClosed,
 			Help: HelpURL(publicURL, f.Kind.Name),
 		}
 		if f.Cause != nil {

@@ -8,6 +8,7 @@ import (
 	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 	"chancery/internal/event"
+	"chancery/internal/phrase"
 	"chancery/ops/backup"
 )
 
@@ -83,11 +84,11 @@ func (r Recipient) Restorable() bool {
 	return r.Keys > 0 && len(r.Missing) == 0 && r.Manifest.Index > r.Wrapped.Index && r.Failure == ""
 }
 
-func (e *evaluation) backupRemedy() string {
+func (e *evaluation) backupRemedy() phrase.Phrase {
 	if len(e.Recipients) == 0 {
-		return healthcheck.Say("Add a token to hsm.backups in the configuration file, then: %s", "chancery hsm backup NAME --designate")
+		return phrase.Of("Add a token to hsm.backups in the configuration file, then: %s", "chancery hsm backup NAME --designate")
 	}
-	return "chancery hsm backup " + e.Recipients[0].Name + " --out DIR"
+	return phrase.Literal("chancery hsm backup " + e.Recipients[0].Name + " --out DIR")
 }
 
 func (e backupChecks) restore() {
@@ -102,7 +103,7 @@ func (e backupChecks) restore() {
 	if unsaved := e.Unsaved(); len(e.Recipients) == 0 && len(unsaved) > 0 {
 		e.add(healthcheck.Finding{
 			Kind: NoBackup, Severity: healthcheck.Warning, Subject: "backup", Remedy: e.backupRemedy(),
-			Text: healthcheck.Say("There is no backup, so these keys would be lost with the HSMs: %s", someOf(unsaved)),
+			Text: phrase.Of("There is no backup, so these keys would be lost with the HSMs: %s", someOf(unsaved)),
 		})
 	}
 
@@ -114,8 +115,8 @@ func (e backupChecks) restore() {
 		if time.Duration(c.Failures)*backup.CheckInterval > time.Hour {
 			e.add(healthcheck.Finding{
 				Kind: BackupNotSent, Severity: healthcheck.Warning, Subject: c.Recipient + " at " + c.Site,
-				Text:   healthcheck.Say("The newest manifest for %s cannot be copied to %s: %s", c.Recipient, c.Site, c.Err),
-				Remedy: bucketRemedy(c.Err, healthcheck.Say("Check that entry of hsm.backup_copies")),
+				Text:   phrase.Of("The newest manifest for %s cannot be copied to %s: %s", c.Recipient, c.Site, c.Err),
+				Remedy: bucketRemedy(c.Err, phrase.Of("Check that entry of hsm.backup_copies")),
 			})
 		}
 	}
@@ -137,13 +138,14 @@ func (e backupChecks) restore() {
 }
 
 func (e backupChecks) recipient(r Recipient) {
-	warn := func(kind *healthcheck.Kind, text, remedy string) {
+	warn := func(kind *healthcheck.Kind, text, remedy phrase.Phrase) {
 		e.add(healthcheck.Finding{Kind: kind, Severity: healthcheck.Warning, Subject: r.Name, Text: text, Remedy: remedy})
 	}
-	command := "chancery hsm backup " + r.Name
+	backUp := phrase.Literal("chancery hsm backup " + r.Name + " --out DIR")
+	verify := phrase.Literal("chancery hsm backup " + r.Name + " --verify --out DIR")
 	if len(r.Missing) > 0 {
-		warn(KeysMissing, healthcheck.Say("Keys are missing from the backup %s (%d): %s", r.Name, len(r.Missing), someOf(r.Missing)),
-			command+" --out DIR")
+		warn(KeysMissing, phrase.Of("Keys are missing from the backup %s (%d): %s", r.Name, len(r.Missing), someOf(r.Missing)),
+			backUp)
 	}
 
 	// A revocation may wait a day for its manifest, as it does for a daily one.
@@ -151,37 +153,37 @@ func (e backupChecks) recipient(r Recipient) {
 	switch {
 	case r.Searching:
 	case r.Manifest.Index == 0:
-		warn(NoManifest, healthcheck.Say("Nothing can be restored from %s, because it has no manifest", r.Name), command+" --out DIR")
+		warn(NoManifest, phrase.Of("Nothing can be restored from %s, because it has no manifest", r.Name), backUp)
 	case r.Wrapped.Index > r.Manifest.Index:
-		warn(NoManifest, healthcheck.Say("The newest keys cannot be restored from %s, because its last manifest is from %s",
-			r.Name, healthcheck.Date(r.Manifest.At)), command+" --out DIR")
+		warn(NoManifest, phrase.Of("The newest keys cannot be restored from %s, because its last manifest is from %s",
+			r.Name, healthcheck.Date(r.Manifest.At)), backUp)
 	case r.DataObject.Index > r.Manifest.Index:
 		warn(NoManifest,
-			healthcheck.Say("The newest PKCS #11 data objects cannot be restored from %s, because its last manifest is from %s",
-				r.Name, healthcheck.Date(r.Manifest.At)), command+" --out DIR")
+			phrase.Of("The newest PKCS #11 data objects cannot be restored from %s, because its last manifest is from %s",
+				r.Name, healthcheck.Date(r.Manifest.At)), backUp)
 	case !r.Daily && (lacksRevocations || e.Now.Sub(r.Manifest.At) > healthcheck.Horizon):
-		warn(BackupOld, healthcheck.Say("A restore from %s would lose all revocations and decisions since %s",
+		warn(BackupOld, phrase.Of("A restore from %s would lose all revocations and decisions since %s",
 			r.Name, healthcheck.Date(r.Manifest.At)),
-			healthcheck.Say("Set hsm.backup_dir for daily manifests, or: %s", command+" --out DIR"))
+			phrase.Of("Set hsm.backup_dir for daily manifests, or: %s", backUp))
 	}
 
 	if r.Failure != "" {
-		warn(BackupFails, healthcheck.Say("The last verification of the backup %s failed: %s",
-			r.Name, r.Failure), command+" --verify --out DIR")
+		warn(BackupFails, phrase.Of("The last verification of the backup %s failed: %s",
+			r.Name, r.Failure), verify)
 	}
 
-	remedy := healthcheck.Say("The server's log has the cause; to test the backup HSM: %s", command+" --verify --out DIR")
+	remedy := phrase.Of("The server's log has the cause; to test the backup HSM: %s", verify)
 	switch {
 	case !r.Daily:
 	case e.UnwrittenBackup != nil && e.Now.Sub(r.NewestFile) >= backup.Interval:
 		e.add(healthcheck.Finding{
 			Kind: BackupOld, Severity: healthcheck.Warning, Subject: r.Name, Err: e.UnwrittenBackup,
-			Text:   healthcheck.Say("The daily manifest for %s cannot be written: %s", r.Name, e.UnwrittenBackup.Error()),
-			Remedy: healthcheck.Say("Fix the cause; the server tries again within ten minutes"),
+			Text:   phrase.Of("The daily manifest for %s cannot be written: %s", r.Name, e.UnwrittenBackup),
+			Remedy: phrase.Of("Fix the cause; the server tries again within ten minutes"),
 		})
 	case r.NewestFile.IsZero() && e.Uptime >= 2*backup.CheckInterval:
-		warn(BackupOld, healthcheck.Say("hsm.backup_dir has no manifest for %s", r.Name), remedy)
+		warn(BackupOld, phrase.Of("hsm.backup_dir has no manifest for %s", r.Name), remedy)
 	case !r.NewestFile.IsZero() && e.Now.Sub(r.NewestFile) >= 2*backup.Interval:
-		warn(BackupOld, healthcheck.Say("The last daily manifest for %s is from %s", r.Name, healthcheck.Date(r.NewestFile)), remedy)
+		warn(BackupOld, phrase.Of("The last daily manifest for %s is from %s", r.Name, healthcheck.Date(r.NewestFile)), remedy)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"chancery/ca/lostissuer"
 	"chancery/feature/healthcheck"
 	"chancery/internal/event"
+	"chancery/internal/phrase"
 )
 
 // revocationChecks evaluate CRLs and OCSP responders.
@@ -109,8 +110,8 @@ func (e revocationChecks) keylessCRLs() (ends []time.Time) {
 
 func (e revocationChecks) keylessCRL(name string, ends time.Time, below string) {
 	f := healthcheck.Finding{Kind: CRLOld, Severity: healthcheck.Warning, Subject: name, Ends: ends}
-	f.Remedy = healthcheck.Say("Replace them with CAs under another root, and close them: %s", "chancery ceremony run FILE")
-	f.Text = healthcheck.Say(
+	f.Remedy = phrase.Of("Replace them with CAs under another root, and close them: %s", "chancery ceremony run FILE")
+	f.Text = phrase.Of(
 		"The key that signs the CRL %s was not restored. From %s, clients that check the whole chain reject these CAs: %s",
 		name, healthcheck.Date(ends), below)
 
@@ -132,14 +133,16 @@ func (e revocationChecks) crl(i *Issuer, c ca.CRLRecord) {
 	o := e.keyObstacle(i.Key)
 	stillSignsCRLs := slices.ContainsFunc(e.Alarms, func(a integrity.Alarm) bool { return a.OnlyRows })
 	if o == nil && !stillSignsCRLs && (e.Unwritten != nil || e.Unread != nil) {
-		o = &healthcheck.Obstacle{Why: healthcheck.Say("nothing can be recorded"), Remedy: "chancery doctor", Err: audit.ErrUnavailable}
+		o = &healthcheck.Obstacle{
+			Why: phrase.Of("nothing can be recorded"), Remedy: phrase.Literal("chancery doctor"), Err: audit.ErrUnavailable,
+		}
 	}
 
 	// CRLs are renewed when half of their validity has passed.
 	late := e.within(c.NextUpdate.Sub(c.ThisUpdate)/4, c.NextUpdate)
 	if o == nil && late {
 		o = &healthcheck.Obstacle{
-			Why: healthcheck.Say("its renewal is overdue, and the server's log has the cause"), Remedy: "chancery doctor",
+			Why: phrase.Of("its renewal is overdue, and the server's log has the cause"), Remedy: phrase.Literal("chancery doctor"),
 		}
 	}
 
@@ -149,13 +152,13 @@ func (e revocationChecks) crl(i *Issuer, c ca.CRLRecord) {
 		return
 	case !e.Now.Before(c.NextUpdate):
 		f.Severity = healthcheck.Broken
-		f.Text = healthcheck.Say("Clients reject the certificates of %s, because the CRL %s expired at %s: %s", i.Name, name, ends, o.Why)
+		f.Text = phrase.Of("Clients reject the certificates of %s, because the CRL %s expired at %s: %s", i.Name, name, ends, o.Why)
 		f.Public = "the CRL " + name + " expired at " + ends
 	case o.Offline && e.Now.Before(c.Renew):
-		f.Text = healthcheck.Say("A certificate of %s was revoked, and its CRL does not list it yet: %s", i.Name, o.Why)
+		f.Text = phrase.Of("A certificate of %s was revoked, and its CRL does not list it yet: %s", i.Name, o.Why)
 		f.Public = ""
 	default:
-		f.Text = healthcheck.Say("No new CRL %s is signed, and clients reject the certificates of %s from %s: %s", name, i.Name, ends,
+		f.Text = phrase.Of("No new CRL %s is signed, and clients reject the certificates of %s from %s: %s", name, i.Name, ends,
 			o.Why)
 	}
 
@@ -195,13 +198,13 @@ func (e revocationChecks) responders() {
 		case stop != nil:
 			e.add(healthcheck.Finding{
 				Kind: Responder, Severity: healthcheck.Broken, Subject: i.Name, Remedy: stop.Remedy, Err: stop.Err,
-				Text:   healthcheck.Say("No OCSP responses are signed for %s: %s", i.Name, stop.Why),
+				Text:   phrase.Of("No OCSP responses are signed for %s: %s", i.Name, stop.Why),
 				Public: "no OCSP responses are signed for the issuer " + i.Name,
 			})
 		case renewal != nil && e.within(horizonOf(renewal), ends):
 			e.add(healthcheck.Finding{
 				Kind: Responder, Severity: healthcheck.Warning, Subject: i.Name, Remedy: renewal.Remedy, Err: renewal.Err, Ends: ends,
-				Text: healthcheck.Say("OCSP for %s stops at %s, because the certificate of its responder cannot be renewed: %s",
+				Text: phrase.Of("OCSP for %s stops at %s, because the certificate of its responder cannot be renewed: %s",
 					i.Name, healthcheck.Date(ends), renewal.Why),
 				Public: "the certificate of the OCSP responder of " + i.Name + " ends at " + healthcheck.Date(ends),
 			})

@@ -7,6 +7,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/versions"
 	"chancery/internal/event"
+	"chancery/internal/phrase"
 )
 
 // RotationDue reports that a scheduled key rotation is due within 30 days, and no new version of the key has been prepared. See
@@ -80,8 +81,8 @@ func (e keyChecks) rotations() {
 
 		e.add(healthcheck.Finding{
 			Kind: RotationDue, Severity: healthcheck.Warning, Subject: r.Name, Ends: due,
-			Remedy: "chancery key rotate " + r.Name + " --ahead 4",
-			Text:   healthcheck.Say("The key %s has no prepared version for its rotation at %s", r.Name, healthcheck.Date(due)),
+			Remedy: phrase.Literal("chancery key rotate " + r.Name + " --ahead 4"),
+			Text:   phrase.Of("The key %s has no prepared version for its rotation at %s", r.Name, healthcheck.Date(due)),
 		})
 	}
 }

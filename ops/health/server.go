@@ -13,6 +13,7 @@ import (
 	"chancery/hsmstore/drift"
 	"chancery/hsmstore/protocol"
 	"chancery/internal/event"
+	"chancery/internal/phrase"
 )
 
 // serverChecks evaluate the node itself: its parts, clock, disks, HSMs, signer and database.
@@ -124,11 +125,11 @@ func (e serverChecks) readiness() {
 			explained = true
 			f.Kind, f.Part = LedgerClosed, "ledger"
 			f.Explains = append([]error{audit.ErrTampered}, withoutAuditLog...)
-			f.Text = healthcheck.Say("The audit log is closed, and nothing is signed: %s", a.Describe())
-			f.Public = "the ledger is closed, nothing is signed: " + a.String()
+			f.Text = phrase.Of("The audit log is closed, and nothing is signed: %s", a.Describe())
+			f.Public = "the audit log is closed, nothing is signed: " + a.String()
 			if a.OnlyRows {
-				f.Text = healthcheck.Say("Rows of the database are damaged, and only CRLs are signed: %s", a.Describe())
-				f.Remedy = healthcheck.Say("Stop this node, and run %s", "chancery audit repair")
+				f.Text = phrase.Of("Rows of the database are damaged, and only CRLs are signed: %s", a.Describe())
+				f.Remedy = phrase.Of("Stop this node, and run %s", "chancery audit repair")
 			}
 
 			needsBackup := a.Table == "certificate" || a.Table == "serial"
@@ -137,7 +138,7 @@ func (e serverChecks) readiness() {
 			}
 		case a.Promise == "P4":
 			f.Kind, f.Part = CRLWrong, "ca"
-			f.Text = healthcheck.Say("An issuer signs no certificates until its CRL is reissued: %s", a.Describe())
+			f.Text = phrase.Of("An issuer signs no certificates until its CRL is reissued: %s", a.Describe())
 			f.Public = "an issuer cannot sign certificates: " + a.String()
 		default:
 			continue
@@ -150,8 +151,8 @@ func (e serverChecks) readiness() {
 	if e.CRLAhead != nil {
 		e.add(healthcheck.Finding{
 			Kind: CRLAhead, Severity: healthcheck.Broken, Subject: "clock", Part: "ca",
-			Text:   healthcheck.Say("Clients reject all certificates of an issuer: %s", e.CRLAhead),
-			Remedy: "chancery doctor",
+			Text:   phrase.Of("Clients reject all certificates of an issuer: %s", e.CRLAhead),
+			Remedy: phrase.Literal("chancery doctor"),
 			Public: "clients will reject all certificates of an issuer: its CRL is dated ahead of the clock and could not be replaced; " +
 				"the log has the cause",
 		})
@@ -186,8 +187,8 @@ var (
 func (e serverChecks) fullDisk(d Disk) healthcheck.Finding {
 	f := healthcheck.Finding{
 		Kind: DiskFull, Severity: healthcheck.Broken, Subject: d.Use, Explains: []error{audit.ErrDiskFull},
-		Text:   healthcheck.Say("Nothing is signed, because %s cannot be written: %s", d.Dir, d.Err),
-		Remedy: healthcheck.Say("Free up space on that disk, or repair it; never delete or shorten a journal"),
+		Text:   phrase.Of("Nothing is signed, because %s cannot be written: %s", d.Dir, d.Err),
+		Remedy: phrase.Of("Free up space on that disk, or repair it; never delete or shorten a journal"),
 	}
 	if !e.HSMsReady {
 		f.Explains = append(f.Explains, withoutHSMs...)
@@ -199,8 +200,8 @@ func (e serverChecks) fullDisk(d Disk) healthcheck.Finding {
 func (e serverChecks) noHSM() {
 	f := healthcheck.Finding{
 		Kind: NoHSM, Severity: healthcheck.Broken, Subject: "HSMs", Part: "hsm", Explains: withoutHSMs,
-		Text:   healthcheck.Say("No HSM can sign for an issuer or for the audit log"),
-		Remedy: healthcheck.Say("%s shows the cause. If every HSM is permanently lost: %s", "chancery doctor", "chancery recover --help"),
+		Text:   phrase.Of("No HSM can sign for an issuer or for the audit log"),
+		Remedy: phrase.Of("%s shows the cause. If every HSM is permanently lost: %s", "chancery doctor", "chancery recover --help"),
 		Err:    fmt.Errorf("hsm: %w", hsmstore.ErrUnavailable),
 	}
 
@@ -219,11 +220,11 @@ func (e serverChecks) noHSM() {
 		e.add(cause)
 		f.Explains = nil
 	case e.someHSMFailsWith(protocol.ErrSigner):
-		f.Text = healthcheck.Say("The signer is not available, so no HSM can sign")
-		f.Remedy = healthcheck.Say("Read its log, then: %s", "sudo systemctl restart chancery-hsm")
+		f.Text = phrase.Of("The signer is not available, so no HSM can sign")
+		f.Remedy = phrase.Of("Read its log, then: %s", "sudo systemctl restart chancery-hsm")
 	case slices.ContainsFunc(e.HSMs, func(m hsmstore.HSMStatus) bool { return m.Paused }):
-		f.Text = healthcheck.Say("Nothing is signed while the smart card generates a key")
-		f.Remedy = healthcheck.Say("Leave the card plugged in, and wait; an RSA key can take many minutes")
+		f.Text = phrase.Of("Nothing is signed while the smart card generates a key")
+		f.Remedy = phrase.Of("Leave the card plugged in, and wait; an RSA key can take many minutes")
 	}
 
 	e.add(f)
@@ -236,20 +237,20 @@ func (e serverChecks) someHSMFailsWith(target error) bool {
 func databaseFinding(err error, unwritten bool) healthcheck.Finding {
 	f := healthcheck.Finding{
 		Kind: Database, Severity: healthcheck.Broken, Subject: "database", Explains: withoutAuditLog,
-		Text:   healthcheck.Say("Health could not be read from the database, so this report may be out of date: %s", err),
-		Remedy: healthcheck.Say("Check the database and its network connection, then: %s", "chancery doctor"),
+		Text:   phrase.Of("Health could not be read from the database, so this report may be out of date: %s", err),
+		Remedy: phrase.Of("Check the database and its network connection, then: %s", "chancery doctor"),
 		Public: "the database cannot be read",
 	}
 	if unwritten {
-		f.Text = healthcheck.Say("Nothing is signed, revoked or decrypted, because nothing can be recorded: %s", err)
+		f.Text = phrase.Of("Nothing is signed, revoked or decrypted, because nothing can be recorded: %s", err)
 		f.Part, f.Err, f.Public = "ledger", fmt.Errorf("ledger: %w", err), ""
 	}
 
 	switch {
 	case errors.Is(err, audit.ErrSchema):
-		f.Remedy = healthcheck.Say("Upgrade this node")
+		f.Remedy = phrase.Of("Upgrade this node")
 	case errors.Is(err, audit.ErrDiskFull):
-		f.Remedy = healthcheck.Say("Free up space on that disk, or enlarge it; never delete or shorten a journal")
+		f.Remedy = phrase.Of("Free up space on that disk, or enlarge it; never delete or shorten a journal")
 	}
 
 	return f
@@ -258,8 +259,8 @@ func databaseFinding(err error, unwritten bool) healthcheck.Finding {
 func alarmFinding(a integrity.Alarm) healthcheck.Finding {
 	f := healthcheck.Finding{
 		Kind: LedgerAlarm, Severity: healthcheck.Warning, Subject: a.Promise, Err: a.Err,
-		Text:   healthcheck.Say("The audit log has an alarm: %s", a.Describe()),
-		Remedy: "chancery audit verify",
+		Text:   phrase.Of("The audit log has an alarm: %s", a.Describe()),
+		Remedy: phrase.Literal("chancery audit verify"),
 		Public: a.String(),
 	}
 	if a.Index != audit.NoIndex {
@@ -281,8 +282,8 @@ func (e serverChecks) clock() {
 	for _, what := range e.CRLsReplaced[:min(1, len(e.CRLsReplaced))] { // one cause, however many CRLs
 		e.add(healthcheck.Finding{
 			Kind: ClockRanAhead, Severity: healthcheck.Warning, Subject: "clock",
-			Text:   healthcheck.Say("Clients may reject new certificates: %s", what),
-			Remedy: healthcheck.Say("Find out what changed the clock, and renew certificates whose notBefore is in the future"),
+			Text:   phrase.Of("Clients may reject new certificates: %s", what),
+			Remedy: phrase.Of("Find out what changed the clock, and renew certificates whose notBefore is in the future"),
 			Public: what,
 		})
 	}
@@ -293,8 +294,8 @@ func (e serverChecks) clock() {
 	} {
 		if doubt.Public != "" {
 			doubt.Subject = "clock"
-			doubt.Text = healthcheck.Say("Clients may reject new certificates: %s", doubt.Public)
-			doubt.Remedy = healthcheck.Say("Check the clock")
+			doubt.Text = phrase.Of("Clients may reject new certificates: %s", doubt.Public)
+			doubt.Remedy = phrase.Of("Check the clock")
 			e.add(doubt)
 		}
 	}
@@ -302,8 +303,8 @@ func (e serverChecks) clock() {
 	if e.Unsynchronized != nil {
 		e.add(healthcheck.Finding{
 			Kind: Unsynchronized, Severity: healthcheck.Warning, Subject: "clock",
-			Text:   healthcheck.Say("The clock is not synchronized by a time service, so certificates and CRLs may get wrong dates"),
-			Remedy: "timedatectl set-ntp true",
+			Text:   phrase.Of("The clock is not synchronized by a time service, so certificates and CRLs may get wrong dates"),
+			Remedy: phrase.Literal("timedatectl set-ntp true"),
 		})
 	}
 }
@@ -316,8 +317,8 @@ func (e serverChecks) disks() {
 		if d.Err == nil && d.Size > 0 && d.Free < max(min(minFree, d.Size/2), d.Size/20) {
 			f := healthcheck.Finding{
 				Kind: DiskLow, Severity: healthcheck.Warning, Subject: d.Use,
-				Text:   healthcheck.Say("The disk of %s is nearly full: %d MiB are left", d.Dir, d.Free>>20),
-				Remedy: healthcheck.Say("Free up space on that disk, or enlarge it; never delete or shorten a journal"),
+				Text:   phrase.Of("The disk of %s is nearly full: %d MiB are left", d.Dir, d.Free>>20),
+				Remedy: phrase.Of("Free up space on that disk, or enlarge it; never delete or shorten a journal"),
 			}
 			if d.Free == 0 || e.hasFinding(DiskFull, d.Use) { // a folder on the disk that is reported as full
 				f.Err = audit.ErrDiskFull
@@ -331,8 +332,8 @@ func (e serverChecks) hsms() {
 	if e.HSMsBusy {
 		e.add(healthcheck.Finding{
 			Kind: HSMBusy, Severity: healthcheck.Warning, Subject: "HSMs",
-			Text:   healthcheck.Say("The HSMs are at their limit, so some clients are told to try later"),
-			Remedy: healthcheck.Say("Slow down the client that sends the most requests, or add an HSM"),
+			Text:   phrase.Of("The HSMs are at their limit, so some clients are told to try later"),
+			Remedy: phrase.Of("Slow down the client that sends the most requests, or add an HSM"),
 		})
 	}
 
@@ -344,7 +345,9 @@ func (e serverChecks) hsms() {
 
 	up := 0
 	for _, m := range e.HSMs {
-		f := healthcheck.Finding{Kind: HSMDown, Severity: healthcheck.Warning, Subject: m.Name, Remedy: "chancery doctor --hsm " + m.Name}
+		f := healthcheck.Finding{
+			Kind: HSMDown, Severity: healthcheck.Warning, Subject: m.Name, Remedy: phrase.Literal("chancery doctor --hsm " + m.Name),
+		}
 		switch m.State {
 		case hsmstore.Up:
 			up++
@@ -353,21 +356,21 @@ func (e serverChecks) hsms() {
 			continue
 		case hsmstore.Out:
 			f.Kind = HSMIdle
-			f.Text = healthcheck.Say("HSM %s is drained and gets no requests", m.Name)
-			f.Remedy = "chancery hsm admit " + m.Name + " --reason TEXT"
+			f.Text = phrase.Of("HSM %s is drained and gets no requests", m.Name)
+			f.Remedy = phrase.Literal("chancery hsm admit " + m.Name + " --reason TEXT")
 		case hsmstore.Starting:
-			f.Text = healthcheck.Say("HSM %s is starting", m.Name)
+			f.Text = phrase.Of("HSM %s is starting", m.Name)
 			f.Err = cmp.Or(outage, m.Err)
 		case hsmstore.Fenced:
-			f.Text = healthcheck.Say("HSM %s is fenced and needs an operator", m.Name)
-			f.Remedy += "; chancery hsm admit " + m.Name + " --reason TEXT"
+			f.Text = phrase.Of("HSM %s is fenced and needs an operator", m.Name)
+			f.Remedy = phrase.Literal("chancery doctor --hsm " + m.Name + "; chancery hsm admit " + m.Name + " --reason TEXT")
 		default:
-			f.Text = healthcheck.Say("HSM %s is down", m.Name)
+			f.Text = phrase.Of("HSM %s is down", m.Name)
 			f.Err = cmp.Or(outage, m.Err)
 		}
 
 		if m.Err != nil {
-			f.Text += ": " + m.Err.Error()
+			f.Text = phrase.Of("%s: %s", f.Text, m.Err)
 		}
 		e.add(f)
 	}
@@ -387,8 +390,8 @@ func (e serverChecks) moduleWarnings() {
 
 		if len(details) > 0 {
 			e.add(healthcheck.Finding{
-				Kind: HSMWarning, Severity: healthcheck.Warning, Subject: m.Name, Remedy: "chancery hsm check",
-				Text: healthcheck.Say("HSM %s reports a problem: %s", m.Name, someOf(details)),
+				Kind: HSMWarning, Severity: healthcheck.Warning, Subject: m.Name, Remedy: phrase.Literal("chancery hsm check"),
+				Text: phrase.Of("HSM %s reports a problem: %s", m.Name, someOf(details)),
 			})
 		}
 	}
@@ -423,8 +426,8 @@ func (e serverChecks) settings() {
 
 	e.add(healthcheck.Finding{
 		Kind: SettingsInvalid, Severity: healthcheck.Warning, Subject: e.Node,
-		Text: healthcheck.Say("This server would not start again, because its configuration file no longer loads: %s",
-			e.Settings.Error()),
-		Remedy: "chancery config check",
+		Text: phrase.Of("This server would not start again, because its configuration file no longer loads: %s",
+			e.Settings),
+		Remedy: phrase.Literal("chancery config check"),
 	})
 }

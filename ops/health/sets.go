@@ -7,6 +7,7 @@ import (
 
 	"chancery/feature/healthcheck"
 	"chancery/internal/event"
+	"chancery/internal/phrase"
 	"chancery/ops/backup/sets"
 )
 
@@ -37,8 +38,8 @@ func (e backupChecks) databaseBackups() {
 	if e.WantsSets && len(e.Sets) == 0 {
 		e.add(healthcheck.Finding{
 			Kind: NoSets, Severity: healthcheck.Warning, Subject: "database",
-			Text: healthcheck.Say("The database and the journals are not backed up"),
-			Remedy: healthcheck.Say("Set backup.to and backup.encrypt_to, or backup.external if other tools make the backups: %s",
+			Text: phrase.Of("The database and the journals are not backed up"),
+			Remedy: phrase.Of("Set backup.to and backup.encrypt_to, or backup.external if other tools make the backups: %s",
 				"chancery backup --help"),
 		})
 	}
@@ -59,34 +60,34 @@ func (e backupChecks) databaseBackups() {
 }
 
 func (e backupChecks) destination(st sets.State) {
-	warn := func(kind *healthcheck.Kind, text, remedy string) {
+	warn := func(kind *healthcheck.Kind, text, remedy phrase.Phrase) {
 		e.add(healthcheck.Finding{Kind: kind, Severity: healthcheck.Warning, Subject: st.Name, Text: text, Remedy: remedy,
 			Err: cmp.Or(st.Err, st.UpdateErr)})
 	}
-	remedy := healthcheck.Say("Fix the cause, then: %s", "chancery backup")
+	remedy := phrase.Of("Fix the cause, then: %s", "chancery backup")
 
 	// A set that is due is begun at the start, and a large one takes its time.
 	overdue := e.Now.Sub(st.Made) > 2*sets.Interval && e.Uptime > time.Hour
 	putBack := cmp.Or(st.Err, st.UpdateErr)
 	switch {
 	case errors.Is(putBack, sets.ErrPutBack):
-		warn(SetOld, healthcheck.Say("Revoked access may work again, because in %s %s", st.Name, putBack),
-			healthcheck.Say("Stop the server, and then: %s", "chancery recover --help"))
+		warn(SetOld, phrase.Of("Revoked access may work again, because in %s %s", st.Name, putBack),
+			phrase.Of("Stop the server, and then: %s", "chancery recover --help"))
 	case st.Err != nil && st.Set == "":
-		warn(SetOld, healthcheck.Say("No backup can be written to %s: %s", st.Name, st.Err), bucketRemedy(st.Err, remedy))
+		warn(SetOld, phrase.Of("No backup can be written to %s: %s", st.Name, st.Err), bucketRemedy(st.Err, remedy))
 	case st.Err != nil:
 		warn(SetOld,
-			healthcheck.Say("The last backup in %s is from %s, and the next one fails: %s", st.Name, healthcheck.Date(st.Made), st.Err),
+			phrase.Of("The last backup in %s is from %s, and the next one fails: %s", st.Name, healthcheck.Date(st.Made), st.Err),
 			bucketRemedy(st.Err, remedy))
 	case st.Damage != "" && st.LastGood.IsZero():
-		warn(SetOld, healthcheck.Say("No backup in %s is known to be sound: %s", st.Name, st.Damage), "chancery audit repair")
+		warn(SetOld, phrase.Of("No backup in %s is known to be sound: %s", st.Name, st.Damage), phrase.Literal("chancery audit repair"))
 	case st.Damage != "":
-		warn(SetOld, healthcheck.Say("The last sound backup in %s is from %s: %s", st.Name, healthcheck.Date(st.LastGood), st.Damage),
-			"chancery audit repair")
+		warn(SetOld, phrase.Of("The last sound backup in %s is from %s: %s", st.Name, healthcheck.Date(st.LastGood), st.Damage),
+			phrase.Literal("chancery audit repair"))
 	case overdue:
-		warn(SetOld, healthcheck.Say("No backup has reached %s for two days", st.Name), "chancery backup")
+		warn(SetOld, phrase.Of("No backup has reached %s for two days", st.Name), phrase.Literal("chancery backup"))
 	case st.UpdateErr != nil && e.Now.Sub(st.Behind) > changesFollow:
-		warn(SetBehind, healthcheck.Say("The backup in %s lacks the changes since %s: %s",
+		warn(SetBehind, phrase.Of("The backup in %s lacks the changes since %s: %s",
 			st.Name, healthcheck.Date(st.Behind), st.UpdateErr), bucketRemedy(st.UpdateErr, remedy))
 	}
 }

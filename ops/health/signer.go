@@ -1,6 +1,8 @@
 package health
 
 import (
+	"fmt"
+
 	"chancery/api"
 	"chancery/feature/healthcheck"
 	"chancery/hsmstore/protocol"
@@ -8,6 +10,7 @@ import (
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/hsmstore/protocol/refusals"
 	"chancery/internal/event"
+	"chancery/internal/phrase"
 )
 
 // What can be wrong with the signer, apart from the HSMs that are down without it.
@@ -56,17 +59,17 @@ func (e serverChecks) signer() {
 	if e.Signer.Unread != nil {
 		e.add(healthcheck.Finding{
 			Kind: SignerUnread, Severity: healthcheck.Warning, Subject: "signer",
-			Text:   healthcheck.Say("The server cannot see whether the signer has refused a request: %s", e.Signer.Unread),
-			Remedy: "sudo chancery-hsm status",
+			Text:   phrase.Of("The server cannot see whether the signer has refused a request: %s", e.Signer.Unread),
+			Remedy: phrase.Literal("sudo chancery-hsm status"),
 		})
 	}
 
 	if e.Signer.Stopped {
 		e.add(healthcheck.Finding{
 			Kind: SignerStopped, Severity: healthcheck.Broken, Subject: "signer",
-			Text: healthcheck.Say("The signer has not found all of its key uses in the audit log, so this node may be compromised. " +
+			Text: phrase.Of("The signer has not found all of its key uses in the audit log, so this node may be compromised. " +
 				"It signs only CRLs and checkpoints"),
-			Remedy: healthcheck.Say("List the key uses with %s, and follow %s", "sudo chancery-hsm status",
+			Remedy: phrase.Of("List the key uses with %s, and follow %s", "sudo chancery-hsm status",
 				"docs/operating/signer.md#respond-to-an-alarm"),
 		})
 		return
@@ -79,9 +82,9 @@ func (e serverChecks) signer() {
 
 	e.add(healthcheck.Finding{
 		Kind: SignerRefused, Severity: healthcheck.Broken, Subject: "signer",
-		Text: healthcheck.Say("The signer has refused requests that a healthy server never makes, so this node may be compromised: %d",
+		Text: phrase.Of("The signer has refused requests that a healthy server never makes, so this node may be compromised: %d",
 			refused.Count),
-		Remedy: healthcheck.Say("Find the cause with %s, then: %s", "sudo chancery-hsm status", "sudo chancery-hsm acknowledge"),
+		Remedy: phrase.Of("Find the cause with %s, then: %s", "sudo chancery-hsm status", "sudo chancery-hsm acknowledge"),
 	})
 }
 
@@ -92,9 +95,8 @@ func (e serverChecks) oneUser() {
 	}
 
 	e.report.Notes = append(e.report.Notes, api.Note{
-		Check: noteNoSigner,
-		Text: healthcheck.Say(
-			"The server's user can read the PINs, so an attacker who controls the server could sign anything without the officers"),
-		Remedy: healthcheck.Say("To move the PINs to a separate signer, follow %s", "docs/operating/upgrade.md#move-to-the-signer"),
+		Check:  noteNoSigner,
+		Text:   "The server's user can read the PINs, so an attacker who controls the server could sign anything without the officers",
+		Remedy: fmt.Sprintf("To move the PINs to a separate signer, follow %s", "docs/operating/upgrade.md#move-to-the-signer"),
 	})
 }

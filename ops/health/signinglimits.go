@@ -6,7 +6,6 @@ import (
 
 	"chancery/admin/adminapi"
 	"chancery/api"
-	"chancery/feature/healthcheck"
 )
 
 // SigningLimitSource compares the signing limits that officers have approved with the limits that the policies need.
@@ -41,9 +40,8 @@ func (e serverChecks) signingLimits() {
 
 	if e.SigningLimits.Lacking {
 		e.report.Notes = append(e.report.Notes, api.Note{
-			Check: noteNoLimits,
-			Text: healthcheck.Say(
-				"The signer has no signing limits yet, and signs no certificate, CRL or file until the officers approve limits"),
+			Check:  noteNoLimits,
+			Text:   "The signer has no signing limits yet, and signs no certificate, CRL or file until the officers approve limits",
 			Remedy: remedy,
 		})
 		return
@@ -52,7 +50,7 @@ func (e serverChecks) signingLimits() {
 	if e.SigningLimits.Differing > 0 {
 		e.report.Notes = append(e.report.Notes, api.Note{
 			Check: noteLimitsDiffer,
-			Text: healthcheck.Say(
+			Text: fmt.Sprintf(
 				"The signing limits differ from what the policies need, so clients may be refused. Entries that differ: %d",
 				e.SigningLimits.Differing),
 			Remedy: remedy,

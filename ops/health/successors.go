@@ -6,6 +6,7 @@ import (
 
 	"chancery/feature/healthcheck"
 	"chancery/internal/event"
+	"chancery/internal/phrase"
 	"chancery/ops/successors"
 )
 
@@ -38,13 +39,13 @@ var (
 const distributeHorizon = 180 * day
 
 // successorRemedy returns the step that replaces an issuer.
-func (e *evaluation) successorRemedy(i *Issuer) string {
+func (e *evaluation) successorRemedy(i *Issuer) phrase.Phrase {
 	if i.External && !i.Closed {
-		return healthcheck.Say("Have its parent CA sign this CSR, then import the certificate: %s", "chancery ca csr "+i.Key)
+		return phrase.Of("Have its parent CA sign this CSR, then import the certificate: %s", "chancery ca csr "+i.Key)
 	}
 
 	for _, up := range e.chainOf(i) { // the issuer may have to wait for the successor of a CA above it
-		if remedy := e.waitingRequest(func(n successors.Need) bool { return n.Issuer == up.Name }); remedy != "" {
+		if remedy := e.waitingRequest(func(n successors.Need) bool { return n.Issuer == up.Name }); !remedy.IsZero() {
 			return remedy
 		}
 		if up.Parent != up.Name && e.issuerByName[up.Parent] != nil && e.issuerByName[up.Parent].NotAfter.After(e.Now) {
@@ -53,29 +54,29 @@ func (e *evaluation) successorRemedy(i *Issuer) string {
 	}
 
 	if i.Parent == i.Name || i.Closed || i.Revoked {
-		return "chancery ca rotate " + i.Name
+		return phrase.Literal("chancery ca rotate " + i.Name)
 	}
 
-	return "chancery ca rotate " + i.Name + " --one-vote"
+	return phrase.Literal("chancery ca rotate " + i.Name + " --one-vote")
 }
 
-// waitingRequest returns the vote on the request that the server has made for a need; "": there is none.
-func (e *evaluation) waitingRequest(matches func(successors.Need) bool) string {
+// waitingRequest returns the vote on the request that the server has made for a need; zero: there is none.
+func (e *evaluation) waitingRequest(matches func(successors.Need) bool) phrase.Phrase {
 	at := slices.IndexFunc(e.Needs, matches)
 	if at < 0 || e.Needs[at].Request == "" {
-		return ""
+		return phrase.Phrase{}
 	}
 
 	n := e.Needs[at]
 	vote := "chancery approve sign " + n.Request + " --officer NAME --officer-key FILE"
 	switch {
 	case n.Obstacle == "":
-		return vote
+		return phrase.Literal(vote)
 	case n.Approved:
-		return healthcheck.Say("Request %s is approved, and is waiting for this: %s", n.Request, n.Obstacle)
+		return phrase.Of("Request %s is approved, and is waiting for this: %s", n.Request, phrase.Message(n.Obstacle))
 	}
 
-	return healthcheck.Say("Officers vote with %s and the request is also waiting for this: %s", vote, n.Obstacle)
+	return phrase.Of("Officers vote with %s and the request is also waiting for this: %s", vote, phrase.Message(n.Obstacle))
 }
 
 // successors reports the issuers that are in the last third of their lives, and the roots that clients must stop relying on.
@@ -91,18 +92,18 @@ func (e issuerChecks) successors() {
 		}
 		switch {
 		case n.Request != "":
-			f.Text = healthcheck.Say("%s needs a successor, because it expires at %s, and the server has requested one",
+			f.Text = phrase.Of("%s needs a successor, because it expires at %s, and the server has requested one",
 				i.Name, healthcheck.Date(i.NotAfter))
 		case i.External:
-			f.Text = healthcheck.Say("%s needs a new certificate, because it expires at %s", i.Name, healthcheck.Date(i.NotAfter))
+			f.Text = phrase.Of("%s needs a new certificate, because it expires at %s", i.Name, healthcheck.Date(i.NotAfter))
 		default:
-			f.Text = healthcheck.Say("%s needs a successor, because it expires at %s, and none can be requested now: %s",
-				i.Name, healthcheck.Date(i.NotAfter), n.Obstacle)
+			f.Text = phrase.Of("%s needs a successor, because it expires at %s, and none can be requested now: %s",
+				i.Name, healthcheck.Date(i.NotAfter), phrase.Message(n.Obstacle))
 		}
 
 		if n.Failure != "" {
-			failure := healthcheck.Say("the previous request failed: %s", n.Failure)
-			f.Text += "; " + failure
+			failure := phrase.Of("the previous request failed: %s", n.Failure)
+			f.Text = phrase.Of("%s; %s", f.Text, failure)
 		}
 		e.add(f)
 	}
@@ -111,9 +112,9 @@ func (e issuerChecks) successors() {
 		if i.Parent == i.Name && !i.External && i.Successor != "" && e.within(distributeHorizon, i.NotAfter) && e.Now.Before(i.NotAfter) {
 			e.add(healthcheck.Finding{
 				Kind: RootRetires, Severity: healthcheck.Warning, Subject: i.Name, Ends: i.NotAfter,
-				Text: healthcheck.Say("Clients that trust only %s, and not %s, reject all certificates from %s",
+				Text: phrase.Of("Clients that trust only %s, and not %s, reject all certificates from %s",
 					i.Name, i.Successor, healthcheck.Date(i.NotAfter)),
-				Remedy: "chancery ca rotate " + i.Name,
+				Remedy: phrase.Literal("chancery ca rotate " + i.Name),
 				Public: "the root " + i.Name + " ends at " + healthcheck.Date(i.NotAfter) + "; its successor is " + i.Successor,
 			})
 		}
@@ -129,7 +130,7 @@ func (e issuerChecks) unfinishedRotations() {
 
 		e.add(healthcheck.Finding{
 			Kind: RotationUnfinished, Severity: healthcheck.Warning, Subject: i.Name, Remedy: e.successorRemedy(&i),
-			Text: healthcheck.Say("The rotation of %s is unfinished: %s was created, but has not taken over", i.Name, successor),
+			Text: phrase.Of("The rotation of %s is unfinished: %s was created, but has not taken over", i.Name, successor),
 		})
 	}
 }
@@ -137,8 +138,10 @@ func (e issuerChecks) unfinishedRotations() {
 // unusableIssuers reports the issuers that did not load, or have constraints that cannot be applied.
 func (e issuerChecks) unusableIssuers() {
 	for _, name := range slices.Sorted(maps.Keys(e.Unusable)) {
-		f := healthcheck.Finding{Kind: IssuerUnusable, Severity: healthcheck.Broken, Subject: name, Remedy: "chancery audit verify"}
-		f.Text = healthcheck.Say("The issuer %s signs no certificates: %s", name, e.Unusable[name])
+		f := healthcheck.Finding{
+			Kind: IssuerUnusable, Severity: healthcheck.Broken, Subject: name, Remedy: phrase.Literal("chancery audit verify"),
+		}
+		f.Text = phrase.Of("The issuer %s signs no certificates: %s", name, e.Unusable[name])
 		f.Public = "the issuer " + name + " signs no certificates"
 
 		if i := e.issuerByName[name]; i != nil {

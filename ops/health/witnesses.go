@@ -8,6 +8,7 @@ import (
 	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 	"chancery/internal/event"
+	"chancery/internal/phrase"
 )
 
 const (
@@ -39,14 +40,14 @@ func lacksWitnesses(k *hsmstore.KeyInfo) healthcheck.Finding {
 	o := unwitnessed(k)
 	return healthcheck.Finding{
 		Kind: KeyUnwitnessed, Severity: healthcheck.Broken, Subject: k.Name, Remedy: o.Remedy, Public: healthcheck.SomeKey,
-		Text: healthcheck.Say("Requests that need %s are refused: %s", k.Name, o.Why),
+		Text: phrase.Of("Requests that need %s are refused: %s", k.Name, o.Why),
 	}
 }
 
 func unwitnessed(k *hsmstore.KeyInfo) *healthcheck.Obstacle {
 	return &healthcheck.Obstacle{
-		Why: healthcheck.Say("the key %s signs only what its witnesses have seen, and too few of them answer (%s)", k.Name, k.Unwitnessed),
-		Remedy: healthcheck.Say(
+		Why: phrase.Of("the key %s signs only what its witnesses have seen, and too few of them answer (%s)", k.Name, k.Unwitnessed),
+		Remedy: phrase.Of(
 			"Make its witnesses available again, or have the officers change the policy server/witnessed. Until then, no "+
 				"revocation reaches a CRL of this key; see %s", witnessedKeysPage),
 	}
@@ -60,7 +61,7 @@ func (e serverChecks) witnesses() {
 		case w.Failure != nil:
 			e.add(healthcheck.Finding{
 				Kind: WitnessUnavailable, Severity: healthcheck.Warning, Subject: w.Name,
-				Text:   healthcheck.Say("The witness %s does not cosign new checkpoints: %s", w.Name, w.Failure),
+				Text:   phrase.Of("The witness %s does not cosign new checkpoints: %s", w.Name, w.Failure),
 				Remedy: witnessRemedy(w.Failure), Err: w.Failure,
 			})
 		}
@@ -70,31 +71,31 @@ func (e serverChecks) witnesses() {
 func contradicts(name string, c *witness.Contradiction) healthcheck.Finding {
 	f := healthcheck.Finding{
 		Kind: WitnessContradicts, Severity: healthcheck.Broken, Subject: name,
-		Remedy: healthcheck.Say("The audit log may have been rolled back or rewritten. Keep all copies of it, and follow %s",
+		Remedy: phrase.Of("The audit log may have been rolled back or rewritten. Keep all copies of it, and follow %s",
 			witnessesPage),
 	}
 
 	switch {
 	case c.Recovery > 0:
-		f.Text = healthcheck.Say("The witness %s has seen different entries, perhaps those lost in the recovery at entry %d", name,
+		f.Text = phrase.Of("The witness %s has seen different entries, perhaps those lost in the recovery at entry %d", name,
 			c.Recovery)
-		f.Remedy = healthcheck.Say("Have its operator confirm this before resetting the witness; see %s", witnessesPage)
+		f.Remedy = phrase.Of("Have its operator confirm this before resetting the witness; see %s", witnessesPage)
 	case c.Later:
-		f.Text = healthcheck.Say("The witness %s has seen %d entries of the audit log, which now has fewer", name, c.Size)
+		f.Text = phrase.Of("The witness %s has seen %d entries of the audit log, which now has fewer", name, c.Size)
 	default:
-		f.Text = healthcheck.Say("The witness %s has seen entries that differ from the first %d of the audit log", name, c.Size)
+		f.Text = phrase.Of("The witness %s has seen entries that differ from the first %d of the audit log", name, c.Size)
 	}
 	return f
 }
 
-func witnessRemedy(failure error) string {
+func witnessRemedy(failure error) phrase.Phrase {
 	switch {
 	case errors.Is(failure, audit.ErrTampered):
-		return healthcheck.Say("The cause is in the audit log, and not at the witness: %s", "chancery audit verify")
+		return phrase.Of("The cause is in the audit log, and not at the witness: %s", "chancery audit verify")
 	case errors.Is(failure, witness.ErrUnknownLog):
-		return healthcheck.Say("Check its URL in ledger.witnesses, and give its operator the output of: %s", "chancery audit keys")
+		return phrase.Of("Check its URL in ledger.witnesses, and give its operator the output of: %s", "chancery audit keys")
 	case errors.Is(failure, witness.ErrUnknownKey):
-		return healthcheck.Say("Give its operator the keys of all HSMs, as printed by: %s", "chancery audit keys")
+		return phrase.Of("Give its operator the keys of all HSMs, as printed by: %s", "chancery audit keys")
 	}
-	return healthcheck.Say("Check that the witness is running, and check its entry in ledger.witnesses; the server keeps trying")
+	return phrase.Of("Check that the witness is running, and check its entry in ledger.witnesses; the server keeps trying")
 }

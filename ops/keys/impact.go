@@ -10,6 +10,7 @@ import (
 	"chancery/audit/activity"
 	"chancery/feature"
 	"chancery/hsmstore"
+	"chancery/internal/phrase"
 )
 
 // Activity reads the uses of keys; *activity.Counter implements it.
@@ -31,8 +32,8 @@ const (
 
 // Impact describes the effects of stopping a key.
 type Impact struct {
-	Effects []string       `json:"effects"` // in words
-	Users   []activity.Use `json:"users"`   // of the last 30 days, by requester, the most frequent first
+	Effects []phrase.Phrase `json:"effects"` // in words
+	Users   []activity.Use  `json:"users"`   // of the last 30 days, by requester, the most frequent first
 }
 
 // Impact says what and whom it would stop to disable, retire or destroy a version. A principal whose role is limited to the key gets no
@@ -42,7 +43,7 @@ func (s Service) Impact(ctx context.Context, by admin.Principal, k Key, v Versio
 	if stop != Retire && s.Purposes.Named(k.Purpose).ServesJobs {
 		others := s.IfDisabled(ctx, v.ClusterKey)
 		if len(others) > 0 && !by.May(rbac.ReadSettings, rbac.Resource{}) {
-			others = []string{say("Certificates, CRLs or OCSP responses that depend on the key stop too")}
+			others = []phrase.Phrase{phrase.Of("Certificates, CRLs or OCSP responses that depend on the key stop too")}
 		}
 		out.Effects = append(out.Effects, others...)
 	}
@@ -61,33 +62,37 @@ func (s Service) Impact(ctx context.Context, by admin.Principal, k Key, v Versio
 	}
 
 	if report.Uncounted > 0 {
-		out.Effects = append(out.Effects, say("Uses are still being counted, so more programs may depend on it"))
+		out.Effects = append(out.Effects, phrase.Of("Uses are still being counted, so more programs may depend on it"))
 	}
 	out.Users = report.ByRequester()
 	return out, nil
 }
 
-func effects(purposes feature.Purposes, k Key, v Version, stop Stop) []string {
+func effects(purposes feature.Purposes, k Key, v Version, stop Stop) []phrase.Phrase {
 	purpose := purposes.Named(k.Purpose)
 	switch {
 	case stop == Disable && k.Encrypts():
-		return []string{say("Programs can neither encrypt nor decrypt with any version of %s until it is enabled again", k.Name)}
+		return []phrase.Phrase{
+			phrase.Of("Programs can neither encrypt nor decrypt with any version of %s until it is enabled again", k.Name),
+		}
 	case stop == Disable:
-		return []string{say("Nothing is signed with %s until it is enabled again. Existing signatures stay valid", k.Name)}
+		return []phrase.Phrase{phrase.Of("Nothing is signed with %s until it is enabled again. Existing signatures stay valid", k.Name)}
 	case stop == Retire && k.Encrypts():
-		return []string{say("What version %d of %s or an earlier one encrypted can no longer be decrypted", v.Number, k.Name)}
+		return []phrase.Phrase{phrase.Of("What version %d of %s or an earlier one encrypted can no longer be decrypted", v.Number, k.Name)}
 	case stop == Retire:
 		out := Rotation{Name: k.Name, Options: Options{Retire: v.Number}}.Describe(purposes)
 		return append(out, purpose.IfRetired...)
 	case k.Encrypts():
-		out := []string{say("What version %d of %s encrypted can never be decrypted again, except after a restore", v.Number, k.Name)}
+		out := []phrase.Phrase{
+			phrase.Of("What version %d of %s encrypted can never be decrypted again, except after a restore", v.Number, k.Name),
+		}
 		if k.stoppedOnlyBy(v) {
-			out = append(out, say("The other versions then work again. To destroy the whole key, destroy this version last"))
+			out = append(out, phrase.Of("The other versions then work again. To destroy the whole key, destroy this version last"))
 		}
 		return out
 	}
 
-	return append([]string{say("Version %d of %s never signs again", v.Number, k.Name)}, purpose.IfDestroyed...)
+	return append([]phrase.Phrase{phrase.Of("Version %d of %s never signs again", v.Number, k.Name)}, purpose.IfDestroyed...)
 }
 
 // stoppedOnlyBy reports whether other versions would work if a disabled one were gone.

@@ -15,6 +15,7 @@ import (
 	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/hsmstore/versions"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -124,7 +125,7 @@ type Service struct {
 	Standings func(context.Context) (map[string]feature.Standing, error)
 	Activity  Activity
 	// IfDisabled says in words which other jobs would stop with a key of the cluster.
-	IfDisabled func(ctx context.Context, clusterKey string) []string
+	IfDisabled func(ctx context.Context, clusterKey string) []phrase.Phrase
 	Now        func() time.Time
 }
 

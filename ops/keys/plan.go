@@ -4,7 +4,6 @@ import (
 	"encoding/json/jsontext"
 	"encoding/json/v2"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/hsmstore/versions"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -191,28 +191,28 @@ func (e unchangedError) Unwrap() error { return e.error }
 // IsUnchanged reports whether a plan was refused because its options are fulfilled already.
 func IsUnchanged(err error) bool { return errors.As(err, new(unchangedError)) }
 
-// BackupAdvice says how a version that waits for its backup comes into use, or returns "".
-func (k Key) BackupAdvice() string {
+// BackupAdvice says how a version that waits for its backup comes into use, if there is one.
+func (k Key) BackupAdvice() phrase.Phrase {
 	for _, v := range slices.Backward(k.Versions) {
 		switch {
 		case v.State != NeedsBackup:
 		case len(v.Confined) > 0:
-			return say("No backup manifest can have a version on named HSMs, so its policy needs vendor_backup: true")
+			return phrase.Of("No backup manifest can have a version on named HSMs, so its policy needs vendor_backup: true")
 		default:
-			return say("Version %d of %s encrypts nothing until a backup manifest has it. "+
+			return phrase.Of("Version %d of %s encrypts nothing until a backup manifest has it. "+
 				"Write one with chancery hsm backup TOKEN --out DIR, or under Backups in the console", v.Number, k.Name)
 		}
 	}
 
-	return ""
+	return phrase.Phrase{}
 }
 
 // DescribeSchedule says how often a key rotates, and when next.
-func DescribeSchedule(days int, next time.Time) string {
+func DescribeSchedule(days int, next time.Time) phrase.Phrase {
 	if days == 1 {
-		return say("The key rotates every day, next on %s", next.Format(time.DateOnly))
+		return phrase.Of("The key rotates every day, next on %s", next.Format(time.DateOnly))
 	}
-	return say("The key rotates every %d days, next on %s", days, next.Format(time.DateOnly))
+	return phrase.Of("The key rotates every %d days, next on %s", days, next.Format(time.DateOnly))
 }
 
 func (k Key) mayRetire(number, current int) error {
@@ -220,7 +220,7 @@ func (k Key) mayRetire(number, current int) error {
 	switch {
 	case !ok:
 		return refuse("retire", "key %s has no version %d", k.Name, number)
-	case number >= current && number < k.started(k.At) && k.BackupAdvice() != "":
+	case number >= current && number < k.started(k.At) && !k.BackupAdvice().IsZero():
 		return refuse("retire", "%s", k.BackupAdvice())
 	case number >= current:
 		return refuse("retire", "version %d of key %s has no successor in use; rotate the key first, or disable it", number, k.Name)
@@ -289,7 +289,7 @@ func (p Rotation) Specs() (specs []hsmstore.KeySpec, err error) {
 
 // Check refuses a rotation that does not follow from its options for the key as it is now.
 func (k Key) Check(purposes feature.Purposes, p Rotation) error {
-	stale := fmt.Errorf("key %s has changed since the rotation was planned; ask again: chancery key rotate %s", k.Name, k.Name)
+	stale := phrase.Errorf("key %s has changed since the rotation was planned; ask again: chancery key rotate %s", k.Name, k.Name)
 	earliest := k.At.Add(-quorum.MaxLifetime - time.Hour) // no request is older
 	if p.At.Before(earliest) || p.At.After(k.At.Add(time.Hour)) || k.started(p.At) != k.started(k.At) {
 		return stale
@@ -311,48 +311,47 @@ func (k Key) Check(purposes feature.Purposes, p Rotation) error {
 }
 
 // Describe says what a rotation does, one sentence an item.
-func (p Rotation) Describe(purposes feature.Purposes) (out []string) {
+func (p Rotation) Describe(purposes feature.Purposes) (out []phrase.Phrase) {
 	s := p.Schedule
 	if p.Options.Retire > 0 {
-		return []string{say("Version %d of %s and all earlier ones are retired: the server no longer publishes them or verifies with them",
+		return []phrase.Phrase{phrase.Of(
+			"Version %d of %s and all earlier ones are retired: the server no longer publishes them or verifies with them",
 			p.Options.Retire, p.Name)}
 	}
 
 	if p.Options.Now || slices.Contains(p.Generate, p.Current) {
-		out = append(out, say("Version %d of %s takes over. Earlier versions still verify or decrypt", p.Current, p.Name))
+		out = append(out, phrase.Of("Version %d of %s takes over. Earlier versions still verify or decrypt", p.Current, p.Name))
 	}
 	if n := len(p.Generate); n > 0 && p.Generate[n-1] > p.Current {
-		out = append(out, say("Versions up to %d are generated now, so that they need no ceremony when their turn comes", p.Generate[n-1]))
+		out = append(out, phrase.Of("Versions up to %d are generated now, so that they need no ceremony when their turn comes",
+			p.Generate[n-1]))
 	}
 
 	if s.EveryDays > 0 {
 		out = append(out, DescribeSchedule(s.EveryDays, s.NextAt))
 	} else if p.Options.EveryDays != nil {
-		out = append(out, say("The key does not rotate automatically"))
+		out = append(out, phrase.Of("The key does not rotate automatically"))
 	}
 
 	if len(p.HSMs) > 0 && len(p.Generate) > 0 {
-		out = append(out, say("New versions exist only on these HSMs: %s", strings.Join(p.HSMs, ", ")))
+		out = append(out, phrase.Of("New versions exist only on these HSMs: %s", strings.Join(p.HSMs, ", ")))
 		if p.Purpose != audit.PurposeEncryption.String() {
-			out = append(out, say("They have no backup. Later rotations keep these HSMs, unless they are requested with --all-hsms"))
+			out = append(out, phrase.Of("They have no backup. Later rotations keep these HSMs, unless they are requested with --all-hsms"))
 		}
 	}
 
 	if p.Options.AllHSMs {
-		out = append(out, say("New versions are copied to all HSMs and wrapped for the backup tokens"))
+		out = append(out, phrase.Of("New versions are copied to all HSMs and wrapped for the backup tokens"))
 	}
 
 	if p.Purpose == audit.PurposeEncryption.String() {
 		if len(p.HSMs) > 0 {
-			return append(out, say("No backup manifest can have a version on named HSMs, so its policy needs vendor_backup: true"))
+			return append(out, phrase.Of("No backup manifest can have a version on named HSMs, so its policy needs vendor_backup: true"))
 		}
 		if len(p.Generate) > 0 {
-			out = append(out, say("A new version encrypts only once a backup manifest has it"))
+			out = append(out, phrase.Of("A new version encrypts only once a backup manifest has it"))
 		}
 	}
 
 	return append(out, purposes.Named(p.Purpose).IfRotated...)
 }
-
-// say formats a text for users. The console translates these, and a test finds them by this name.
-func say(format string, args ...any) string { return fmt.Sprintf(format, args...) }

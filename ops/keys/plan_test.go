@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chancery/cmd/features"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 	"chancery/ops/keys"
 	"chancery/test/kit/expect"
@@ -31,7 +32,8 @@ func TestOfficersAreToldAllThatARotationDoes(t *testing.T) {
 	}
 
 	p, err := k.Plan(purposes, keys.Options{Now: true, HSMs: []string{"alpha"}})
-	if told := strings.Join(p.Describe(purposes), "\n"); err != nil || !strings.Contains(told, "only on these HSMs: alpha") {
+	if told := strings.Join(phrase.Strings(p.Describe(purposes)), "\n"); err != nil ||
+		!strings.Contains(told, "only on these HSMs: alpha") {
 		t.Errorf("the plan is described as %q, %v; want it to say that the key is only on alpha", told, err)
 	}
 }
@@ -60,7 +62,7 @@ func TestNamedHSMsCarryOverUntilAllAreAskedFor(t *testing.T) {
 		if err != nil {
 			t.Fatalf("Plan with AllHSMs %t: %v", all, err)
 		}
-		expect.Contains(t, "the description of the plan", strings.Join(p.Describe(purposes), "\n"), want)
+		expect.Contains(t, "the description of the plan", strings.Join(phrase.Strings(p.Describe(purposes)), "\n"), want)
 		if (len(p.HSMs) == 0) != all {
 			t.Errorf("with AllHSMs %t the plan names the HSMs %q, want them named only without it", all, p.HSMs)
 		}

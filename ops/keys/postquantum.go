@@ -9,6 +9,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/hsmapi"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/phrase"
 )
 
 // MakesMLDSA reports whether a request brings an ML-DSA key into the cluster, so that [PassedOver] may have something to say.
@@ -17,10 +18,10 @@ func MakesMLDSA(action string, parameters []byte) bool {
 }
 
 // PassedOver names the HSMs that get no copy of a request's new key because they lack its algorithm.
-func PassedOver(action string, parameters []byte, cluster hsmapi.HSMList) (out []string) {
+func PassedOver(action string, parameters []byte, cluster hsmapi.HSMList) (out []phrase.Phrase) {
 	key := newKeyIn(action, parameters)
 	for _, name := range cluster.Without(key.Algorithm, key.HSMs) {
-		out = append(out, say("HSM %s has no %s: it gets no copy of the key, and cannot take over when the others fail",
+		out = append(out, phrase.Of("HSM %s has no %s: it gets no copy of the key, and cannot take over when the others fail",
 			name, key.Algorithm))
 	}
 	return out

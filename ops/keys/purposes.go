@@ -5,6 +5,7 @@ import (
 	"chancery/ca"
 	"chancery/feature"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/phrase"
 )
 
 // Purposes returns the table of all purposes: the purposes that every CA has, and the purposes of the features.
@@ -20,8 +21,10 @@ func Purposes(features feature.List) feature.Purposes {
 			CannotRotate: func(key string) error {
 				return refuse("name", "key %s belongs to a CA, and is replaced with its certificate: chancery ca rotate %s", key, key)
 			},
-			IfExported: func(key string, _ int) []string {
-				return []string{say("The recipient can issue certificates as the CA of key %s, and its clients will accept them", key)}
+			IfExported: func(key string, _ int) []phrase.Phrase {
+				return []phrase.Phrase{
+					phrase.Of("The recipient can issue certificates as the CA of key %s, and its clients will accept them", key),
+				}
 			},
 		},
 		{
@@ -30,8 +33,8 @@ func Purposes(features feature.List) feature.Purposes {
 				return refuse("name",
 					"key %s answers OCSP requests; create another key, and name it as ocsp.key in the settings of its CA", key)
 			},
-			IfExported: func(key string, _ int) []string {
-				return []string{say("The recipient can answer with key %s that a revoked certificate is good", key)}
+			IfExported: func(key string, _ int) []phrase.Phrase {
+				return []phrase.Phrase{phrase.Of("The recipient can answer with key %s that a revoked certificate is good", key)}
 			},
 		},
 		{

@@ -12,6 +12,7 @@ import (
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/versions"
 	"chancery/internal/dn"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -29,18 +30,18 @@ func (k Key) MayExport(v Version) error {
 }
 
 // IfExported says what the recipient of an exported version can do, and what does not go with it.
-func (k Key) IfExported(purposes feature.Purposes, v Version) []string {
-	var out []string
+func (k Key) IfExported(purposes feature.Purposes, v Version) []phrase.Phrase {
+	var out []phrase.Phrase
 	if ofPurpose := purposes.Named(k.Purpose).IfExported; ofPurpose != nil {
 		out = ofPurpose(k.Name, v.Number)
 	}
 
-	out = append(out, say("No policy limits the exported copy, the audit log does not see its uses, and it cannot be disabled"))
+	out = append(out, phrase.Of("No policy limits the exported copy, the audit log does not see its uses, and it cannot be disabled"))
 	if v.State == Retired {
-		out = append(out, say("Version %d is retired here, but the copy will work", v.Number))
+		out = append(out, phrase.Of("Version %d is retired here, but the copy will work", v.Number))
 	}
 	if len(k.Versions) > 1 {
-		out = append(out, say("Only version %d of %s is exported. Each other version needs a request of its own", v.Number, k.Name))
+		out = append(out, phrase.Of("Only version %d of %s is exported. Each other version needs a request of its own", v.Number, k.Name))
 	}
 	return out
 }
@@ -66,24 +67,25 @@ type Arrival struct {
 }
 
 // Describe says what a key from elsewhere becomes. action is one of the two actions.
-func (a Arrival) Describe(action string) (out []string) {
+func (a Arrival) Describe(action string) (out []phrase.Phrase) {
 	if action == admin.ImportKey || slices.Contains(a.AcceptWeak, protocol.ImportedMaterial) {
-		out = append(out, say("Key %s has been outside the HSMs. Anyone who kept a copy can use it without the audit log", a.Name))
+		out = append(out, phrase.Of("Key %s has been outside the HSMs. Anyone who kept a copy can use it without the audit log", a.Name))
 	}
 
 	switch owner, number := versions.Split(a.Name); {
 	case number == 1:
 	case a.Purpose == audit.PurposeEncryption.String():
-		out = append(out, say("It becomes version %d of %s. Unless there is a later version, programs then encrypt with it", number, owner))
+		out = append(out, phrase.Of("It becomes version %d of %s. Unless there is a later version, programs then encrypt with it", number,
+			owner))
 	default:
-		out = append(out, say("It is a key of its own, not a version of %s, and that key cannot be rotated to this name", owner))
+		out = append(out, phrase.Of("It is a key of its own, not a version of %s, and that key cannot be rotated to this name", owner))
 	}
 
 	if a.Subject != nil {
-		out = append(out, say("It signs as the CA %s", dn.Text(a.Subject)))
+		out = append(out, phrase.Of("It signs as the CA %s", dn.Text(a.Subject)))
 	}
 	if action == admin.ImportKey {
-		out = append(out, say("Votes must come before the import session ends: 15 minutes after it began, or with a restart"))
+		out = append(out, phrase.Of("Votes must come before the import session ends: 15 minutes after it began, or with a restart"))
 	}
 
 	return out

@@ -46,7 +46,7 @@ func MayRevoke(by admin.Principal, cert *ca.Certificate) error {
 
 	err := cert.EndEntity()
 	if refusal.Is(err, refusal.BadReason) {
-		return refusal.New(refusal.NeedsApproval, "serial", "%s", refusal.As(err).Detail)
+		return refusal.New(refusal.NeedsApproval, "serial", "%s", refusal.As(err).Phrase())
 	}
 	return err
 }

@@ -2,7 +2,6 @@ package requests
 
 import (
 	"context"
-	"fmt"
 
 	"chancery/admin"
 	"chancery/admin/quorum"
@@ -40,7 +39,7 @@ func (a Backups) checkDesignate(ctx context.Context, p admin.RecipientParameters
 	}
 	now.Why = p.Why // the reason is not a fact of the token
 	if now != p {
-		return fmt.Errorf("serial: the token of backup recipient %s is now %s, but the request says %s; ask for it again",
+		return phrase.Errorf("serial: the token of backup recipient %s is now %s, but the request says %s; ask for it again",
 			p.Name, now.Serial, audit.Text(p.Serial, 64))
 	}
 
@@ -62,7 +61,7 @@ func (a Backups) designate(ctx context.Context, g *admin.Grant, p admin.Recipien
 	}
 	now.Why = p.Why
 	if now != p {
-		return nil, fmt.Errorf("%w: the officers approved token %s, but %s was found", hsmstore.ErrToken, p.Serial, now.Serial)
+		return nil, phrase.Errorf("%w: the officers approved token %s, but %s was found", hsmstore.ErrToken, p.Serial, now.Serial)
 	}
 
 	rec, err := a.HSM.Backups.Designate(ctx, g, cfg)

@@ -2,7 +2,6 @@ package requests
 
 import (
 	"context"
-	"fmt"
 
 	"chancery/admin"
 	"chancery/admin/quorum"
@@ -44,13 +43,13 @@ func (a Backups) checkBackup(ctx context.Context, p admin.BackupParameters) erro
 
 	for _, r := range all {
 		if r.Name == p.Recipient && r.Serial != p.Serial {
-			return fmt.Errorf("serial: backup recipient %s is token %s, but the request says %s",
+			return phrase.Errorf("serial: backup recipient %s is token %s, but the request says %s",
 				r.Name, r.Serial, audit.Text(p.Serial, 64))
 		}
 	}
 
 	if len(missing) == 0 {
-		return fmt.Errorf("recipient: %s already has every key; its manifest needs no approval", p.Recipient)
+		return phrase.Errorf("recipient: %s already has every key; its manifest needs no approval", p.Recipient)
 	}
 
 	return nil

@@ -2,7 +2,6 @@ package requests
 
 import (
 	"context"
-	"fmt"
 
 	"chancery/admin"
 	"chancery/admin/quorum"
@@ -60,7 +59,7 @@ func (a Backups) checkRemoveRecipient(ctx context.Context, p admin.RecipientPara
 		}
 	}
 
-	return fmt.Errorf("name: there is no backup recipient %q with token %q", audit.Text(p.Name, 64), audit.Text(p.Serial, 64))
+	return phrase.Errorf("name: there is no backup recipient %q with token %q", audit.Text(p.Name, 64), audit.Text(p.Serial, 64))
 }
 
 func (a Backups) removeRecipient(ctx context.Context, g *admin.Grant, p admin.RecipientParameters) (any, error) {

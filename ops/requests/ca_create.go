@@ -3,7 +3,6 @@ package requests
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 
 	"chancery/admin"
@@ -107,7 +106,7 @@ func (a Issuers) notImported(ctx context.Context, key string) error {
 		return err
 	}
 	if imported {
-		return fmt.Errorf("name: key %s was imported, so somebody may have a copy; give the new CA another name", key)
+		return phrase.Errorf("name: key %s was imported, so somebody may have a copy; give the new CA another name", key)
 	}
 	return nil
 }

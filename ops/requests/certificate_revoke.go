@@ -123,7 +123,7 @@ func (a Certificates) checkRevokeCertificates(_ context.Context, p admin.RevokeM
 func (a Certificates) revokeCertificates(ctx context.Context, g *admin.Grant, p admin.RevokeManyParameters) (any, error) {
 	res, err := a.Revoker.RevokeChosen(ctx, g, p)
 	if err == nil && len(res.Failed) > 0 {
-		err = fmt.Errorf("%d of %d certificates were not revoked, the first is %s: %w",
+		err = phrase.Errorf("%d of %d certificates were not revoked, the first is %s: %w",
 			len(res.Failed), p.Number, res.Failed[0].Serial, res.Failed[0].Err)
 	}
 	if err == nil && len(res.Unpublished) > 0 {

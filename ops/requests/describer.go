@@ -39,7 +39,7 @@ type Sources struct {
 	HSMs        func() []hsmstore.HSMStatus
 	Recipients  func(context.Context) ([]hsmstore.RecipientRecord, error)
 	// Plan is [Policies.Plan].
-	Plan func(ctx context.Context, by admin.Principal, changes []policy.Change) (warnings []string, err error)
+	Plan func(ctx context.Context, by admin.Principal, changes []policy.Change) (warnings []phrase.Phrase, err error)
 	// Approvers returns the keys whose policies name each person as an approver.
 	Approvers func(context.Context) (map[string][]string, error)
 	Log       *slog.Logger
@@ -154,5 +154,5 @@ func (d *Describer) hsmsWithoutCopy(v request.Viewer, action string, parameters 
 	for _, m := range d.HSMs() {
 		cluster.HSMs = append(cluster.HSMs, hsmapi.HSM{Name: m.Name, Role: m.Role, Profile: m.Profile})
 	}
-	return phrase.Messages(keys.PassedOver(action, parameters, cluster)...)
+	return keys.PassedOver(action, parameters, cluster)
 }

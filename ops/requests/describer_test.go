@@ -54,7 +54,7 @@ func TestARenewalWarnsOfWiderLimits(t *testing.T) {
 }
 
 func TestAPolicyChangeIsPlannedOnlyBeforeTheDecision(t *testing.T) {
-	d := requests.NewDescriber(requests.Sources{Plan: func(context.Context, admin.Principal, []policy.Change) ([]string, error) {
+	d := requests.NewDescriber(requests.Sources{Plan: func(context.Context, admin.Principal, []policy.Change) ([]phrase.Phrase, error) {
 		return nil, refusal.New(refusal.BadProposal, "", "profile old is in use")
 	}})
 	parameters := []byte(`{"changes":[{"kind":"profile","name":"old"}]}`)
@@ -79,7 +79,9 @@ func TestAFailedAssessmentSaysSo(t *testing.T) {
 
 func TestImpactNamesTheFirstUsers(t *testing.T) {
 	use := activity.Use{Requester: "officer:ada", Count: 1234, Last: time.Date(2026, 11, 25, 9, 30, 0, 0, time.UTC)}
-	got := requests.ImpactWarnings("k", keys.Impact{Effects: []string{"It stops"}, Users: slices.Repeat([]activity.Use{use}, 12)})
+	got := requests.ImpactWarnings("k", keys.Impact{
+		Effects: []phrase.Phrase{phrase.Plain("It stops")}, Users: slices.Repeat([]activity.Use{use}, 12),
+	})
 
 	users := slices.Repeat([]string{"ada used it 1,234 times in the last 30 days, most recently at 2026-11-25T09:30:00Z"}, 10)
 	more := "more requesters: 2; chancery audit list --key k --summary lists all"

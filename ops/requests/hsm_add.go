@@ -59,7 +59,7 @@ func (a HSMs) checkAddHSM(ctx context.Context, p admin.HSMParameters) error {
 	}
 	now.Why = p.Why // the reason is not a fact of the token
 	if now != p {
-		return fmt.Errorf("name: the token of HSM %s is now %s by %s, but the request says %s by %s; ask for it again",
+		return phrase.Errorf("name: the token of HSM %s is now %s by %s, but the request says %s by %s; ask for it again",
 			p.Name, now.Serial, now.Manufacturer, audit.Text(p.Serial, 64), audit.Text(p.Manufacturer, 64))
 	}
 

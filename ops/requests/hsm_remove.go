@@ -2,7 +2,6 @@ package requests
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"chancery/admin"
@@ -56,9 +55,9 @@ func (a HSMs) checkRemoveHSM(_ context.Context, p admin.RemoveParameters) error 
 		switch {
 		case m.Name != p.Name:
 		case m.Serial != p.Serial:
-			return fmt.Errorf("serial: HSM %s has token %s", m.Name, m.Serial)
+			return phrase.Errorf("serial: HSM %s has token %s", m.Name, m.Serial)
 		case m.State != hsmstore.Out && m.State != hsmstore.Fenced && m.State != hsmstore.Absent:
-			return fmt.Errorf("name: HSM %s is %s; drain or fence it first", m.Name, m.State)
+			return phrase.Errorf("name: HSM %s is %s; drain or fence it first", m.Name, m.State)
 		default:
 			if err := a.HSM.Membership.MayRemove(p.Name); err != nil {
 				return err
@@ -67,7 +66,7 @@ func (a HSMs) checkRemoveHSM(_ context.Context, p admin.RemoveParameters) error 
 		}
 	}
 
-	return fmt.Errorf("name: there is no HSM %q", audit.Text(p.Name, 64))
+	return phrase.Errorf("name: there is no HSM %q", audit.Text(p.Name, 64))
 }
 
 func (a HSMs) removeHSM(ctx context.Context, g *admin.Grant, p admin.RemoveParameters) (any, error) {

@@ -44,7 +44,7 @@ func (a HSMs) checkSplit(ctx context.Context, p admin.SplitParameters) error {
 	}
 
 	if !slices.ContainsFunc(a.HSM.HSMs(), func(m hsmstore.HSMStatus) bool { return m.Name == p.HSM }) {
-		return fmt.Errorf("member: there is no HSM %q", audit.Text(p.HSM, 64))
+		return phrase.Errorf("member: there is no HSM %q", audit.Text(p.HSM, 64))
 	}
 	if a.DeviceSO(p.HSM) {
 		return fmt.Errorf(

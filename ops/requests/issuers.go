@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"log/slog"
 
 	"chancery/admin/quorum"
@@ -13,6 +12,7 @@ import (
 	"chancery/ca/adopt"
 	"chancery/ca/revocation"
 	"chancery/hsmstore"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -53,10 +53,10 @@ func (a Issuers) requireActive(ctx context.Context, issuer string) error {
 			return err
 		}
 		if _, err := k.Offline(); err != nil {
-			return fmt.Errorf("issuer %s cannot sign: %w", issuer, err)
+			return phrase.Errorf("issuer %s cannot sign: %w", issuer, err)
 		}
 		if err := k.ReadyForWitnesses(); err != nil {
-			return fmt.Errorf("issuer %s cannot sign: %w", issuer, err)
+			return phrase.Errorf("issuer %s cannot sign: %w", issuer, err)
 		}
 	}
 

@@ -13,6 +13,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -28,7 +29,7 @@ func issuerPlan(p admin.IssuerParameters) (key hsmstore.KeySpec, spec ca.IssuerS
 		return key, spec, err
 	}
 	if !keyalg.Among(issuerAlgorithms, p.Algorithm) {
-		return key, spec, fmt.Errorf("algorithm %q cannot be used for issuers; allowed: %s",
+		return key, spec, phrase.Errorf("algorithm %q cannot be used for issuers; allowed: %s",
 			audit.Text(p.Algorithm, 64), strings.Join(issuerAlgorithms, ", "))
 	}
 

@@ -2,7 +2,6 @@ package requests
 
 import (
 	"context"
-	"fmt"
 
 	"chancery/admin"
 	"chancery/admin/quorum"
@@ -63,7 +62,7 @@ func (a Keys) checkAdoptKey(ctx context.Context, p admin.AdoptParameters) error 
 		return err
 	}
 	if report.Act != acts[0] {
-		return fmt.Errorf("spki_sha256: the token holds a key other than %s", audit.Text(p.SPKI, 64))
+		return phrase.Errorf("spki_sha256: the token holds a key other than %s", audit.Text(p.SPKI, 64))
 	}
 	return nil
 }

@@ -82,7 +82,7 @@ func (d *Describer) assessImpact(ctx context.Context, v request.Viewer, clusterK
 func ImpactWarnings(key string, impact keys.Impact) []phrase.Phrase {
 	const shownUsers = 10
 
-	warnings := phrase.Messages(impact.Effects...)
+	warnings := impact.Effects
 	for _, u := range impact.Users[:min(len(impact.Users), shownUsers)] {
 		times := phrase.Count(int(u.Count), "%s time", "%s times")
 		warnings = append(warnings,

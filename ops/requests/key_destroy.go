@@ -44,7 +44,7 @@ func (d *Describer) assessDestruction(ctx context.Context, v request.Viewer, p a
 
 func (a Keys) checkDestroyKey(ctx context.Context, p admin.DestroyParameters) error {
 	if why := a.InUse(p.Name); why != "" {
-		return fmt.Errorf("name: key %s cannot be destroyed: %s", p.Name, why)
+		return phrase.Errorf("name: key %s cannot be destroyed: %s", p.Name, phrase.Message(why))
 	}
 	if err := a.requireKey(p.Name, p.SPKI); err != nil {
 		return err

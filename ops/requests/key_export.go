@@ -54,9 +54,9 @@ func (d *Describer) assessExport(ctx context.Context, v request.Viewer, p admin.
 	}
 
 	version, _ := k.Named(p.Name)
-	isDescribed := func(effect string) bool { return slices.Contains(anyExport, effect) }
+	isDescribed := func(effect phrase.Phrase) bool { return slices.Contains(phrase.Strings(anyExport), effect.String()) }
 	effects := slices.DeleteFunc(k.IfExported(d.Keys.Purposes, version), isDescribed)
-	return request.Assessment{Rows: versionRows(k, version), Warnings: phrase.Messages(effects...)}, nil
+	return request.Assessment{Rows: versionRows(k, version), Warnings: effects}, nil
 }
 
 func (a Keys) checkExportKey(ctx context.Context, p admin.ExportParameters) error {

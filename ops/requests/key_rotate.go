@@ -166,7 +166,7 @@ func (a KeyRotations) recheck(ctx context.Context, p keys.Rotation) error {
 
 	for _, spec := range r.specs {
 		if nameFree(a.Keys.HSM, spec.Name) != nil {
-			return fmt.Errorf("the next version of key %s would be named %s, but an unrelated key has that name", r.Name, spec.Name)
+			return phrase.Errorf("the next version of key %s would be named %s, but an unrelated key has that name", r.Name, spec.Name)
 		}
 		if err := a.Keys.mayCreate(ctx, r.Name, spec); err != nil {
 			return err

@@ -15,6 +15,7 @@ import (
 	"chancery/feature"
 	"chancery/feature/request"
 	"chancery/hsmstore"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 	"chancery/ops/keys"
 )
@@ -51,7 +52,7 @@ func (a Keys) mayCreate(ctx context.Context, key string, spec hsmstore.KeySpec) 
 
 	err = a.Authority.MayCertify(ctx, profile, spec.Purpose, spec.Algorithm)
 	if declined := (&refusal.Error{}); errors.As(err, &declined) {
-		return &refusal.Error{Code: refusal.BadProposal, Field: "algorithm", Detail: declined.Detail}
+		return declined.Recast(refusal.BadProposal, "algorithm")
 	}
 
 	return err
@@ -68,7 +69,7 @@ func (a Keys) requireKey(name, spki string) error {
 		}
 		return nil
 	}
-	return fmt.Errorf("name: there is no key %q", audit.Text(name, 64))
+	return phrase.Errorf("name: there is no key %q", audit.Text(name, 64))
 }
 
 // mayGenerate refuses a key that the cluster could not generate.
@@ -78,7 +79,7 @@ func mayGenerate(hsm *hsmstore.Store, spec hsmstore.KeySpec) error {
 	}
 	for _, name := range spec.HSMs {
 		if !slices.ContainsFunc(hsm.HSMs(), func(m hsmstore.HSMStatus) bool { return m.Name == name }) {
-			return fmt.Errorf("members: there is no HSM %q", name)
+			return phrase.Errorf("members: there is no HSM %q", name)
 		}
 	}
 	return hsm.Lifecycle.MayGenerate(spec)
@@ -89,7 +90,7 @@ func nameFree(hsm *hsmstore.Store, name string) error {
 		// The name of a key that an interrupted ceremony left unproved may be requested again. If the officers approve that new
 		// request, it finishes the key.
 		if k.Name == name && k.State != hsmstore.KeyUnproved {
-			return fmt.Errorf("name: key %q already exists; choose another name", name)
+			return phrase.Errorf("name: key %q already exists; choose another name", name)
 		}
 	}
 	return nil
@@ -117,7 +118,7 @@ func spkiHash(s string) (h [32]byte, err error) {
 
 func (a Keys) notDestroyed(name string) error {
 	if slices.ContainsFunc(a.HSM.Keys(), func(k hsmstore.KeyInfo) bool { return k.Name == name && k.State == hsmstore.KeyDestroyed }) {
-		return fmt.Errorf("%w: key %q is already destroyed", hsmstore.ErrNoKey, name)
+		return phrase.Errorf("%w: key %q is already destroyed", hsmstore.ErrNoKey, name)
 	}
 	return nil
 }

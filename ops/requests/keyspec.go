@@ -14,6 +14,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/protocol/keyalg"
+	"chancery/internal/phrase"
 )
 
 // KeyAlgorithms are all that a key can be requested with.
@@ -33,7 +34,7 @@ func keySpec(purposes feature.Purposes, p admin.KeyParameters) (spec hsmstore.Ke
 		return issuerKey(p)
 	}
 	if purpose.Listed == 0 || len(p.Subject) > 0 {
-		return spec, fmt.Errorf("purpose: keys for %q cannot be generated this way; allowed: %s",
+		return spec, phrase.Errorf("purpose: keys for %q cannot be generated this way; allowed: %s",
 			audit.Text(p.Purpose, 64), strings.Join(purposes.Listed(), ", "))
 	}
 
@@ -57,7 +58,7 @@ func keySpec(purposes feature.Purposes, p admin.KeyParameters) (spec hsmstore.Ke
 // issuerKey returns the key of an issuer whose certificate another CA is to sign. It is bound to its subject when generated.
 func issuerKey(p admin.KeyParameters) (spec hsmstore.KeySpec, err error) {
 	if !keyalg.Among(issuerAlgorithms, p.Algorithm) {
-		return spec, fmt.Errorf("algorithm %q cannot be used for issuers; allowed: %s",
+		return spec, phrase.Errorf("algorithm %q cannot be used for issuers; allowed: %s",
 			audit.Text(p.Algorithm, 64), strings.Join(issuerAlgorithms, ", "))
 	}
 

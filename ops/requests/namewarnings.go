@@ -3,7 +3,6 @@ package requests
 import (
 	"context"
 	"errors"
-	"fmt"
 	"reflect"
 	"slices"
 
@@ -13,11 +12,12 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
 	"chancery/feature"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
 // nameWarnings says whom a change of server/names or of a profile stops.
-func nameWarnings(ctx context.Context, r *feature.Review, by admin.Principal) ([]string, error) {
+func nameWarnings(ctx context.Context, r *feature.Review, by admin.Principal) ([]phrase.Phrase, error) {
 	changesProfile := slices.ContainsFunc(r.Changes, func(c policy.Change) bool { return c.Kind == ca.ProfilePolicy })
 	changesLimits := r.Changed(ca.ServerPolicy, ca.NamesDocument)
 	if !changesProfile && !changesLimits {
@@ -27,14 +27,14 @@ func nameWarnings(ctx context.Context, r *feature.Review, by admin.Principal) ([
 	before := readNameRules(r, r.Before)
 	after := readNameRules(r, r.After)
 
-	var warnings []string
+	var warnings []phrase.Phrase
 	if added := missingFrom(before.limits, after.limits); len(added) > 0 {
-		warnings = append(warnings, fmt.Sprintf("added to server/names: %s", feature.Abbreviate(added)))
+		warnings = append(warnings, phrase.Of("added to server/names: %s", feature.Abbreviate(added)))
 	}
 	if removed := missingFrom(after.limits, before.limits); len(removed) > 0 && len(after.limits.Permit) == 0 {
-		warnings = append(warnings, "server/names would allow any name")
+		warnings = append(warnings, phrase.Of("server/names would allow any name"))
 	} else if len(removed) > 0 {
-		warnings = append(warnings, fmt.Sprintf("removed from server/names: %s", feature.Abbreviate(removed)))
+		warnings = append(warnings, phrase.Of("removed from server/names: %s", feature.Abbreviate(removed)))
 	}
 
 	stopped := slices.DeleteFunc(after.stopped, func(name string) bool {
@@ -42,7 +42,7 @@ func nameWarnings(ctx context.Context, r *feature.Review, by admin.Principal) ([
 	})
 	if len(stopped) > 0 {
 		warnings = append(warnings,
-			fmt.Sprintf("these profiles could issue nothing, because server/names allows none of their names: %s",
+			phrase.Of("these profiles could issue nothing, because server/names allows none of their names: %s",
 				feature.Abbreviate(stopped)))
 	}
 

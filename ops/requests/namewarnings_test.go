@@ -12,6 +12,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
 	"chancery/feature"
+	"chancery/internal/phrase"
 	"chancery/test/kit/expect"
 )
 
@@ -41,7 +42,7 @@ func warningsOf(t *testing.T, change policy.Change, inForce ...policy.Change) st
 
 	warnings, err := nameWarnings(t.Context(), r, admin.Principal{})
 	expect.ErrorIs(t, "nameWarnings", err, nil)
-	return strings.Join(warnings, "\n")
+	return strings.Join(phrase.Strings(warnings), "\n")
 }
 
 func TestNameRulesSayWhomTheyStop(t *testing.T) {

@@ -3,11 +3,11 @@ package requests
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"slices"
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/internal/phrase"
 )
 
 // overtaken refuses a request to change policies of which one has changed since the audit log entry made. A request carries whole
@@ -32,7 +32,7 @@ func (a Policies) overtaken(ctx context.Context, made uint64, p policy.Parameter
 		}
 
 		if changed {
-			return fmt.Errorf("the policy of %s was changed in the meantime: %w", c.Name, admin.ErrOvertaken)
+			return phrase.Errorf("the policy of %s was changed in the meantime: %w", c.Name, admin.ErrOvertaken)
 		}
 	}
 

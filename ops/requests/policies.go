@@ -3,7 +3,6 @@ package requests
 import (
 	"context"
 	jsonv1 "encoding/json"
-	"fmt"
 	"slices"
 
 	"chancery/admin"
@@ -15,6 +14,7 @@ import (
 	"chancery/ca/san"
 	"chancery/feature"
 	"chancery/hsmstore"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -43,7 +43,7 @@ type Policies struct {
 }
 
 // Plan refuses changes as a request for them would be refused, and otherwise says whom they affect. It stores nothing.
-func (a Policies) Plan(ctx context.Context, by admin.Principal, changes []policy.Change) (warnings []string, err error) {
+func (a Policies) Plan(ctx context.Context, by admin.Principal, changes []policy.Change) (warnings []phrase.Phrase, err error) {
 	parameters, err := jsonv1.Marshal(policy.Parameters{Changes: changes}) // v2 would leave a document that is {} out
 	if err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ func (a Policies) KeyNamed(name string) (key hsmstore.KeyInfo, exists bool) {
 }
 
 // warnings asks each feature whom a change affects. A feature that is off serves nobody, and is asked only about its own policies.
-func (a Policies) warnings(ctx context.Context, r *feature.Review, by admin.Principal) ([]string, error) {
+func (a Policies) warnings(ctx context.Context, r *feature.Review, by admin.Principal) ([]phrase.Phrase, error) {
 	var all feature.Warnings
 	for _, f := range a.Features {
 		isOwn := func(c policy.Change) bool { return a.kindOf(c).Feature.Owner() == f.Name }
@@ -130,7 +130,7 @@ func (a Policies) kindOf(c policy.Change) feature.PolicyKind {
 }
 
 // defaultsToMLDSA warns of a default issuer whose certificates older clients cannot check.
-func defaultsToMLDSA(r *feature.Review) []string {
+func defaultsToMLDSA(r *feature.Review) []phrase.Phrase {
 	if !r.Changed(ca.ServerPolicy, ca.ServerPolicy) {
 		return nil
 	}
@@ -141,6 +141,6 @@ func defaultsToMLDSA(r *feature.Review) []string {
 	if before.MLDSA || !after.MLDSA {
 		return nil
 	}
-	return []string{fmt.Sprintf("clients without ML-DSA cannot check the certificates of %s, which every profile without issuers "+
+	return []phrase.Phrase{phrase.Of("clients without ML-DSA cannot check the certificates of %s, which every profile without issuers "+
 		"would get, those for signing keys too", after.Issuer)}
 }

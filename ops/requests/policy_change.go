@@ -111,14 +111,14 @@ func (d *Describer) assessPolicyChange(ctx context.Context, v request.Viewer, p 
 
 	warnings, err := d.Plan(ctx, v.Principal, p.Changes)
 	if refused := refusal.As(err); refused != nil {
-		return request.Assessment{Warnings: phrase.Messages(refused.Detail)}, nil
+		return request.Assessment{Warnings: []phrase.Phrase{refused.Phrase()}}, nil
 	}
 	if err != nil {
 		return a, err
 	}
 
 	signers, err := d.RefusedSigners(ctx, v.Principal, p.Changes)
-	a.Warnings = append(phrase.Messages(warnings...), signers...)
+	a.Warnings = append(warnings, signers...)
 	return a, err
 }
 

@@ -14,6 +14,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/feature"
 	"chancery/hsmstore/versions"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -145,7 +146,7 @@ func checkRetired(r *feature.Review) error {
 			"officers have put no %s %s into force; a built-in profile cannot be removed, but can be restricted with requesters",
 			c.Kind, c.Name)
 	}
-	return fmt.Errorf("officers have put no %s %s into force; chancery policy list shows the policies in force", c.Kind, c.Name)
+	return phrase.Errorf("officers have put no %s %s into force; chancery policy list shows the policies in force", c.Kind, c.Name)
 }
 
 func checkSchedules(r *feature.Review) error {
@@ -206,13 +207,13 @@ func (a Policies) checkReferences(r *feature.Review) error {
 func (a Policies) checkExist(named feature.References, set *policy.Set) error {
 	for _, name := range named.Issuers {
 		if !a.CA.Registry.HasIssuer(name) {
-			return fmt.Errorf("there is no issuer %q; create it first", refusal.Clip(name))
+			return phrase.Errorf("there is no issuer %q; create it first", refusal.Clip(name))
 		}
 	}
 
 	for _, name := range named.Profiles {
 		if !feature.HasProfile(set, name) {
-			return fmt.Errorf("there is no profile %q; activate it first, or in the same request", refusal.Clip(name))
+			return phrase.Errorf("there is no profile %q; activate it first, or in the same request", refusal.Clip(name))
 		}
 	}
 

@@ -134,7 +134,7 @@ func (s *Service) Check(ctx context.Context) error {
 		at := slices.IndexFunc(needs, func(n Need) bool { return n.Request == "" && n.isMetBy(a) })
 		if at >= 0 {
 			needs[at].Request = a.ID
-			needs[at].Obstacle = a.WaitsFor
+			needs[at].Obstacle = a.WaitsFor.String()
 			needs[at].Approved = approvals(a) >= a.Quorum
 		} else if _, err := s.approvals.Cancel(ctx, a.ID, ""); err != nil && !refusal.Is(err, refusal.Closed) {
 			return err
@@ -276,7 +276,7 @@ func (s *Service) ask(ctx context.Context, n *Need) error {
 	}
 
 	n.Request = a.ID
-	n.Obstacle = a.WaitsFor
+	n.Obstacle = a.WaitsFor.String()
 	s.log.Warn("a certificate or credential expires soon; a request to replace it is waiting for the officers",
 		"what", n.Issuer+strings.Join(n.ServiceAccounts, ", "), "ends", n.Ends, "id", a.ID)
 	return nil

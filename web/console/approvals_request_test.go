@@ -8,6 +8,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/admin/quorum"
+	"chancery/internal/phrase"
 	. "chancery/test/kit/consoletest"
 )
 
@@ -116,7 +117,7 @@ func TestHeadlinesSayWhatIsAsked(t *testing.T) {
 func TestObsoleteRequestPromisesNothing(t *testing.T) {
 	f := Filled(t)
 	a := f.Approvals.Put("officer:ada", admin.GenerateKey, `{"name":"k2"}`, "x")
-	a.WaitsFor, a.Obsolete = "its token is away", "its twin has run"
+	a.WaitsFor, a.Obsolete = phrase.Plain("its token is away"), phrase.Plain("its twin has run")
 	page := Has(t, f.As(t, "cyd").Get("/console/approvals/"+a.ID), 200, "can no longer be completed", "its twin has run")
 	Lacks(t, page, "its token is away")
 }

@@ -20,6 +20,7 @@ import (
 	"chancery/ca/san"
 	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
+	"chancery/internal/phrase"
 	"chancery/ops/health"
 	. "chancery/test/kit/consoletest"
 	"chancery/test/kit/expect"
@@ -67,7 +68,9 @@ func poisoned(t *testing.T, s string) *Fixture {
 	drills.Serials, _ = json.Marshal(revocation.ChosenList{Search: s, By: s, Certificates: []string{"issuing/" + c.Serial}})
 	c.Profile, c.Issuer, c.Receipt.Origin, c.Receipt.ProofURL = s, s, s, s
 	f.CA.Lint, f.Signer.Evil, f.Service.Evil = s, s, s
-	f.Findings = []healthcheck.Finding{{Kind: health.HSMDown, Subject: s, Text: s, Remedy: s, Affects: []string{s}}}
+	f.Findings = []healthcheck.Finding{
+		{Kind: health.HSMDown, Subject: s, Text: phrase.Plain(s), Remedy: phrase.Plain(s), Affects: []string{s}},
+	}
 
 	text, _ := json.Marshal(map[string]string{"description": audit.Text(s, 250)})
 	f.Policies.Docs = append(f.Policies.Docs,

@@ -2,11 +2,11 @@ package console_test
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
+	"chancery/internal/phrase"
 	"chancery/ops/cas"
 	. "chancery/test/kit/consoletest"
 	"chancery/test/kit/expect"
@@ -37,7 +37,7 @@ func TestDrillPages(t *testing.T) {
 		}
 	}
 
-	drills.Next = cas.RotationStep{What: "clients", State: "next", Waves: true}
+	drills.Next = cas.RotationStep{What: phrase.Plain("clients"), State: "next", Waves: true}
 	if page := v.Get("/console/cas/issuing/drill/live").Body.String(); !strings.Contains(page, `id="waves"`) ||
 		strings.Contains(page, `id="draft"`) {
 		t.Error("the next step is to tell clients, and the page does not offer it")
@@ -98,7 +98,7 @@ func TestAttack_DrillFailures(t *testing.T) {
 
 // What the server says of a drill in English, and the ledger covers, pages say in their own language.
 func TestDrillInJapanese(t *testing.T) {
-	drills := &FakeDrills{Next: cas.RotationStep{What: fmt.Sprintf(cas.StepHandOver, "issuing-2", "issuing"), State: "next"}}
+	drills := &FakeDrills{Next: cas.RotationStep{What: phrase.Of(cas.StepHandOver, "issuing-2", "issuing"), State: "next"}}
 	f := Filled(t, func(_ *Fixture, c *Backend) { c.Drills = drills })
 	v := f.SignedIn(t)
 	v.Lang = "ja"
@@ -106,5 +106,5 @@ func TestDrillInJapanese(t *testing.T) {
 	if strings.Contains(page, "signs in place") || strings.Contains(page, cas.DrillBroken) {
 		t.Error("English on a Japanese page")
 	}
-	Has(t, v.Get("/console/reports/7"), 200, "新しい発行者 issuing-2 (上位: root)", "ACME 以外で発行された証明書", "ポリシー profile tls-server")
+	Has(t, v.Get("/console/reports/7"), 200, "new issuer issuing-2 under root", "ACME 以外で発行された証明書", "ポリシー profile tls-server")
 }

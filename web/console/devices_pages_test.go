@@ -99,7 +99,7 @@ func TestRefusalsOfDevicesAlone(t *testing.T) {
 	Has(t, ada.Get("/console/devices/refusals?q=ssh"), 200, "/api/v1/ssh")
 
 	ada.Lang = "ja"
-	Lacks(t, Has(t, ada.Get("/console/devices/refusals"), 200, "00112233445566ab"), "is used")
+	Has(t, ada.Get("/console/devices/refusals"), 200, "invitation 00112233445566ab is used") // as it was stored
 }
 
 func TestWithoutProvisionersThePageSaysHowToBegin(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"chancery/hsmstore"
+	"chancery/internal/phrase"
 	. "chancery/test/kit/consoletest"
 )
 
@@ -32,7 +33,7 @@ func TestKeySets(t *testing.T) {
 func TestHSMDown(t *testing.T) {
 	f := Filled(t)
 	f.HSMs = []hsmstore.HSMStatus{
-		{Name: "hsm-c", State: hsmstore.Down, Err: errors.New("token not present"), Remedy: "plug it in"},
+		{Name: "hsm-c", State: hsmstore.Down, Err: errors.New("token not present"), Remedy: phrase.Plain("plug it in")},
 		{Name: "blank", State: hsmstore.Up},
 	}
 	page := Has(t, f.As(t, "bob").Get("/console/hsm"), 200, `data-member="hsm-c" data-state="bad"`, "token not present",

@@ -11,6 +11,7 @@ import (
 	"chancery/audit"
 	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
+	"chancery/internal/phrase"
 	"chancery/ops/health"
 	. "chancery/test/kit/consoletest"
 )
@@ -19,8 +20,14 @@ import (
 func TestOverview(t *testing.T) {
 	f := Busy(t)
 	f.Findings = []healthcheck.Finding{
-		{Kind: health.CRLOld, Severity: healthcheck.Warning, Text: "CRL issuing.crl is stale", Remedy: "look at the log"},
-		{Kind: health.IssuerStopped, Severity: healthcheck.Broken, Text: "no certificates", Affects: []string{"profile smime"}},
+		{
+			Kind: health.CRLOld, Severity: healthcheck.Warning, Text: phrase.Plain("CRL issuing.crl is stale"),
+			Remedy: phrase.Plain("look at the log"),
+		},
+		{
+			Kind: health.IssuerStopped, Severity: healthcheck.Broken, Text: phrase.Plain("no certificates"),
+			Affects: []string{"profile smime"},
+		},
 	}
 	f.Approvals.Put("officer:bob", admin.GenerateKey,
 		`{"name":"x","purpose":"code","algorithm":"P-256"}`, quorum.GenerateKeyAct("x", "code", "P-256", nil))
@@ -61,7 +68,9 @@ func TestOverviewContinuesSearchesThatStopEarly(t *testing.T) {
 
 func TestTheHeadlineSpeaksOfTheCAAlone(t *testing.T) {
 	f := Busy(t)
-	f.Findings = []healthcheck.Finding{{Kind: health.EndpointBroken, Severity: healthcheck.Warning, Text: "www.lab is expired"}}
+	f.Findings = []healthcheck.Finding{
+		{Kind: health.EndpointBroken, Severity: healthcheck.Warning, Text: phrase.Plain("www.lab is expired")},
+	}
 	v := f.As(t, "ada")
 	Has(t, v.Get("/console/live"), 200, `data-tone="bad"`, "Unavailable: HSM hsm-c.")
 
@@ -80,7 +89,7 @@ func TestTheHeadlineSpeaksOfTheCAAlone(t *testing.T) {
 func TestASignerIsNotToldThatAllIsWellWhileAKeyIsStopped(t *testing.T) {
 	f := Filled(t)
 	f.Findings = []healthcheck.Finding{
-		{Kind: healthcheck.KeyStopped, Severity: healthcheck.Broken, Text: "k9 is disabled", Public: healthcheck.SomeKey},
+		{Kind: healthcheck.KeyStopped, Severity: healthcheck.Broken, Text: phrase.Plain("k9 is disabled"), Public: healthcheck.SomeKey},
 	}
 	Lacks(t, Has(t, f.As(t, "eve").Get("/console/live"), 200, "Some CA services are down"), "All systems operational", "k9")
 }
@@ -88,8 +97,8 @@ func TestASignerIsNotToldThatAllIsWellWhileAKeyIsStopped(t *testing.T) {
 func TestOverviewShowsACauseWithoutItsConsequences(t *testing.T) {
 	f := Filled(t)
 	f.Findings = []healthcheck.Finding{
-		{Kind: health.NoHSM, Severity: healthcheck.Broken, Text: "the signer has stopped"},
-		{Kind: health.IssuerStopped, Severity: healthcheck.Broken, Text: "lab signs nothing", Cause: health.NoHSM},
+		{Kind: health.NoHSM, Severity: healthcheck.Broken, Text: phrase.Plain("the signer has stopped")},
+		{Kind: health.IssuerStopped, Severity: healthcheck.Broken, Text: phrase.Plain("lab signs nothing"), Cause: health.NoHSM},
 	}
 	Lacks(t, Has(t, f.As(t, "ada").Get("/console/live"), 200, "the signer has stopped"), "lab signs nothing")
 }
@@ -98,18 +107,19 @@ func TestOverviewLeadsToWhatIsStuck(t *testing.T) {
 	f := Filled(t)
 	f.Findings = []healthcheck.Finding{
 		{
-			Kind: health.IssuerStopped, Severity: healthcheck.Broken, Subject: "ca", Text: "stopped",
-			Remedy: "chancery key enable k1 --reason TEXT",
+			Kind: health.IssuerStopped, Severity: healthcheck.Broken, Subject: "ca", Text: phrase.Plain("stopped"),
+			Remedy: phrase.Plain("chancery key enable k1 --reason TEXT"),
 		},
 	}
 
 	a := f.Approvals.Put("officer:ada", admin.GenerateKey, `{"name":"k2","purpose":"code"}`, "x")
-	a.WaitsFor = "its SO PIN is missing"
+	a.WaitsFor = phrase.Plain("its SO PIN is missing")
 	v := f.As(t, "ada")
 	Lacks(t, Has(t, v.Get("/console/"), 200, `href="/console/keys/k1"`), "Approved but blocked")
 
 	a.Votes = []quorum.VoteRecord{{Officer: "bob", Decision: quorum.Approve, Leaf: 5}, {Officer: "eve", Decision: quorum.Approve, Leaf: 6}}
-	Has(t, v.Get("/console/"), 200, "Approved but blocked: Create the code-signing key k2", a.WaitsFor, `href="/console/approvals/`+a.ID)
+	Has(t, v.Get("/console/"), 200, "Approved but blocked: Create the code-signing key k2", a.WaitsFor.String(),
+		`href="/console/approvals/`+a.ID)
 	Has(t, v.Get("/console/approvals/"+a.ID), 200, "Approved, blocked")
 }
 

@@ -102,8 +102,8 @@ func approvalOf(a *admin.Approval) adminapi.Approval {
 		Leaf:       a.Leaf,
 		Result:     a.Result,
 		Reason:     a.Reason,
-		WaitsFor:   a.WaitsFor,
-		Obsolete:   a.Obsolete,
+		WaitsFor:   a.WaitsFor.String(),
+		Obsolete:   a.Obsolete.String(),
 		Approve:    "chancery approve sign " + a.ID + " --officer NAME --officer-key FILE",
 	}
 

@@ -46,7 +46,7 @@ func (s *API) replacement(ctx context.Context, c web.Context) (api.Replacement, 
 	}
 
 	for _, step := range r.Steps {
-		out.Steps = append(out.Steps, api.ReplacementStep{What: step.What, State: step.State})
+		out.Steps = append(out.Steps, api.ReplacementStep{What: step.What.String(), State: step.State})
 	}
 
 	return out, nil

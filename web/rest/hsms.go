@@ -102,7 +102,7 @@ func (s *API) hsms(name string) (out []hsmapi.HSM) {
 			Bad:         []string{},
 			Standing:    m.Standing,
 			Model:       m.Model,
-			Remedy:      m.Remedy,
+			Remedy:      m.Remedy.String(),
 			Replacement: m.Replacement,
 			Profile:     m.Profile,
 		}

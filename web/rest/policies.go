@@ -11,6 +11,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/feature"
+	"chancery/internal/phrase"
 	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
 	"chancery/web"
@@ -19,7 +20,7 @@ import (
 
 // PolicyPlanner checks changes as a request for them would be checked, and says whom they affect.
 type PolicyPlanner interface {
-	Plan(ctx context.Context, by admin.Principal, changes []policy.Change) (warnings []string, err error)
+	Plan(ctx context.Context, by admin.Principal, changes []policy.Change) (warnings []phrase.Phrase, err error)
 }
 
 // ACMENames returns the document of the ACME provisioner that exists without a policy, or nil if there is none.
@@ -140,7 +141,7 @@ func (s *API) planPolicies(ctx context.Context, c web.Context, body adminapi.Pla
 	if err != nil {
 		return adminapi.PolicyPlan{}, err
 	}
-	return adminapi.PolicyPlan{Warnings: warnings}, nil
+	return adminapi.PolicyPlan{Warnings: phrase.Strings(warnings)}, nil
 }
 
 // previewProfile handles [adminapi.PreviewProfile]: nothing is signed or stored.

@@ -68,7 +68,7 @@ func (o devOfficers) Decide(ctx context.Context, id string) error {
 			return nil
 		}
 		if a.State != admin.Approved {
-			return fmt.Errorf("request %s is %s: %s", id, a.State, a.WaitsFor+a.Reason)
+			return fmt.Errorf("request %s is %s: %s", id, a.State, a.WaitsFor.String()+a.Reason)
 		}
 
 		select {

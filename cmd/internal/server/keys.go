@@ -6,6 +6,7 @@ import (
 
 	"chancery/audit/activity"
 	"chancery/cmd/features"
+	"chancery/internal/phrase"
 	"chancery/ops/keys"
 )
 
@@ -16,7 +17,7 @@ func (s *storage) useCounter() *activity.Counter {
 }
 
 func (s *servingCA) keyService() keys.Service {
-	ifDisabled := func(ctx context.Context, key string) []string { return s.health.Report(ctx).StopsWith(key) }
+	ifDisabled := func(ctx context.Context, key string) []phrase.Phrase { return s.health.Report(ctx).StopsWith(key) }
 
 	return keys.Service{
 		Keys: s.hsm.Keys, Policies: s.policies, Standings: s.encryption.Inventory().Standings, Activity: s.useCounter(),

@@ -44,7 +44,7 @@ type ownCert struct {
 	path    string // of the chain, PEM
 	cur     atomic.Pointer[tls.Certificate]
 	stopgap atomic.Pointer[tls.Certificate] // nil: none was needed
-	failure atomic.Pointer[string]          // why the last renewal failed; nil: it did not
+	failure atomic.Pointer[error]           // why the last renewal failed; nil: it did not
 }
 
 func (o *ownCert) get(*tls.ClientHelloInfo) (*tls.Certificate, error) { return o.cur.Load(), nil }
@@ -101,8 +101,7 @@ func (o *ownCert) replace(ctx context.Context) error {
 		return nil
 	}
 
-	text := err.Error()
-	if was := o.failure.Swap(&text); was == nil || *was != text {
+	if was := o.failure.Swap(&err); was == nil || (*was).Error() != err.Error() {
 		o.log.Error("HTTPS certificate not renewed", "err", err)
 	}
 	if c := o.cur.Load(); c != nil && validNow(c.Leaf) {

@@ -16,6 +16,7 @@ import (
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/hsmstore/record"
+	"chancery/internal/phrase"
 )
 
 // MissingBackups names the keys that a recipient should have and does not.
@@ -78,7 +79,7 @@ func (s *Service) Backup(ctx context.Context, grant *admin.Grant, name string) (
 
 		from, ok := s.cfg.Cluster.WrappingSource(k.Name)
 		if !ok {
-			return nil, fmt.Errorf("%w: no HSM that can wrap key %s is up", protocol.ErrUnavailable, k.Name)
+			return nil, phrase.Errorf("%w: no HSM that can wrap key %s is up", protocol.ErrUnavailable, k.Name)
 		}
 		sources[from.Name] = from
 		keys[from.Name] = append(keys[from.Name], k.Object())

@@ -3,13 +3,13 @@ package keybackup
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"chancery/admin"
 	"chancery/hsmstore/internal/pincheck"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/record"
+	"chancery/internal/phrase"
 )
 
 // CheckRecipients reports why a ceremony could not log in on the tokens of recipients.
@@ -46,7 +46,7 @@ func (s *Service) ReadyToBackUp(ctx context.Context, effort admin.Effort, name, 
 	for _, key := range keys {
 		from, ok := s.cfg.Cluster.WrappingSource(key)
 		if !ok {
-			return fmt.Errorf("no HSM that can wrap key %s is up", key)
+			return phrase.Errorf("no HSM that can wrap key %s is up", key)
 		}
 		if !slices.ContainsFunc(sources, func(m HSM) bool { return m.Name == from.Name }) {
 			sources = append(sources, from)

@@ -15,6 +15,7 @@ import (
 	"chancery/hsmstore/internal/transfer"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/record"
+	"chancery/internal/phrase"
 )
 
 // ErrNoRecipient means that no backup recipient has that name.
@@ -172,7 +173,7 @@ func (s *Service) testSource() (HSM, bool) {
 func (s *Service) tryRecipient(ctx context.Context, cfg hsmconfig.HSM, rec record.RecipientRecord, auth protocol.Approval) error {
 	from, ok := s.testSource()
 	if !ok {
-		return fmt.Errorf("%w: no HSM that can wrap keys is up", protocol.ErrUnavailable)
+		return phrase.Errorf("%w: no HSM that can wrap keys is up", protocol.ErrUnavailable)
 	}
 
 	proc, err := process.StartCeremony(ctx, process.Launcher{HSM: cfg, AtDevice: s.cfg.AtDevice}, rec.Serial, auth, true)

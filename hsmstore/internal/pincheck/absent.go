@@ -2,15 +2,19 @@ package pincheck
 
 import (
 	"errors"
-	"fmt"
 	"strings"
+
+	"chancery/internal/phrase"
 )
 
 // absentSOPINs is the error for tokens whose so_pin file has not been supplied. It has their names.
 type absentSOPINs []string
 
-func (a absentSOPINs) Error() string {
-	return fmt.Sprintf("SO PINs are needed for %s; after the last vote, run on the server: "+
+func (a absentSOPINs) Error() string { return a.Phrase().String() }
+
+// Phrase returns the text of the error.
+func (a absentSOPINs) Phrase() phrase.Phrase {
+	return phrase.Of("SO PINs are needed for %s; after the last vote, run on the server: "+
 		"sudo chancery hsm supply-so-pins REQUEST --from FOLDER", strings.Join(a, ", "))
 }
 

@@ -19,6 +19,7 @@ import (
 	"chancery/admin"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
+	"chancery/internal/phrase"
 )
 
 // Token is a token on which a ceremony logs in.
@@ -158,7 +159,7 @@ func (c *Checker) checkToken(t Token, ask func(login)) error {
 	// If the configuration names another token, its PINs are that token's, and would count as wrong PINs here.
 	namesOtherToken := t.TokenSerial != "" && t.TokenSerial != t.Serial
 	if t.Outside && namesOtherToken {
-		return fmt.Errorf("%s must be token %s, and the configuration names %s", t.Name, t.Serial, t.TokenSerial)
+		return phrase.Errorf("%s must be token %s, and the configuration names %s", t.Name, t.Serial, t.TokenSerial)
 	}
 
 	var logins []login
@@ -190,7 +191,7 @@ func (c *Checker) checkToken(t Token, ask func(login)) error {
 		case s.checked == l.attempt:
 			all = append(all, s.withheld)
 		case l.hasPIN && nothingKnown:
-			all = append(all, fmt.Errorf("the %s of %s is needed: %w", l.name, t.Name, admin.ErrUnchecked))
+			all = append(all, phrase.Errorf("the %s of %s is needed: %w", l.name, t.Name, admin.ErrUnchecked))
 		}
 	}
 
@@ -237,7 +238,7 @@ func newLogin(t Token, of protocol.PINOf) login {
 		return l
 	}
 	if err != nil {
-		l.missing = fmt.Errorf("the %s of %s is needed, and cannot be read: %w", l.name, t.Name, err)
+		l.missing = phrase.Errorf("the %s of %s is needed, and cannot be read: %w", l.name, t.Name, err)
 		return l
 	}
 
@@ -254,7 +255,7 @@ func userLogin(t Token) login { return newLogin(t, protocol.PINOfUser) }
 func soLogin(t Token) login {
 	l := newLogin(t, protocol.PINOfSO)
 	if t.SOPIN == nil {
-		l.missing = fmt.Errorf("the SO PIN of %s is needed, and the configuration has no so_pin for it", t.Name)
+		l.missing = phrase.Errorf("the SO PIN of %s is needed, and the configuration has no so_pin for it", t.Name)
 	}
 	return l
 }
@@ -341,7 +342,7 @@ func (l login) try(ctx context.Context, before state) (after state, failure erro
 	after = state{checked: l.attempt, suspect: before.suspect}
 	p, count, err := l.open(ctx)
 	if err != nil {
-		after.unreachable = fmt.Errorf("the token of %s is needed, and was not reachable at the last check: %w", l.token.Name, err)
+		after.unreachable = phrase.Errorf("the token of %s is needed, and was not reachable at the last check: %w", l.token.Name, err)
 		return after, nil
 	}
 	defer p.End()
@@ -373,7 +374,7 @@ func (l login) try(ctx context.Context, before state) (after state, failure erro
 		if errors.Is(err, protocol.ErrPIN) {
 			l.mark()
 		}
-		return after, fmt.Errorf("the %s of %s must be corrected: %w", l.name, l.token.Name, err)
+		return after, phrase.Errorf("the %s of %s must be corrected: %w", l.name, l.token.Name, err)
 	}
 
 	return state{checked: l.attempt, passed: time.Now()}, nil
@@ -383,10 +384,10 @@ func (l login) try(ctx context.Context, before state) (after state, failure erro
 func (l login) whyWithhold(count protocol.PINCount, suspect attempt) error {
 	switch {
 	case count.Final:
-		return fmt.Errorf("the %s of %s is not tried, because it is locked or has one attempt left; log in with the vendor's tools",
+		return phrase.Errorf("the %s of %s is not tried, because it is locked or has one attempt left; log in with the vendor's tools",
 			l.name, l.token.Name)
 	case suspect == l.attempt:
-		return fmt.Errorf("the %s of %s is not tried, because the token has counted a wrong one, which may be this one; "+
+		return phrase.Errorf("the %s of %s is not tried, because the token has counted a wrong one, which may be this one; "+
 			"correct it, or log in with the vendor's tools", l.name, l.token.Name)
 	}
 	return nil

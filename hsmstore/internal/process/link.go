@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chancery/hsmstore/protocol"
+	"chancery/internal/phrase"
 )
 
 // ErrDeadline means that no answer came in time.
@@ -110,7 +111,7 @@ func (l *Link) Cause(err error) error {
 	code := l.Proc.Wait().Code
 	var f *protocol.Fault
 	if code >= protocol.ExitProtocol && !errors.As(err, &f) {
-		return &protocol.Fault{Code: code, Err: fmt.Errorf("%w: exit code %d: %w", protocol.ExitError(code), code, err)}
+		return &protocol.Fault{Code: code, Err: phrase.Errorf("%w: exit code %d: %w", protocol.ExitError(code), code, err)}
 	}
 	return err
 }

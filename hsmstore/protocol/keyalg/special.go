@@ -15,6 +15,8 @@ import (
 	"filippo.io/bigmod"
 	"github.com/decred/dcrd/dcrec/secp256k1/v4"
 	koblitz "github.com/decred/dcrd/dcrec/secp256k1/v4/ecdsa"
+
+	"chancery/internal/phrase"
 )
 
 // Names of special algorithms.
@@ -60,7 +62,7 @@ func CheckPurpose(name, purpose string) error {
 	}
 
 	if fitting != nil && !slices.Contains(fitting, name) {
-		return fmt.Errorf("algorithm %.64s cannot serve the purpose %s; allowed: %s", name, purpose, strings.Join(fitting, ", "))
+		return phrase.Errorf("algorithm %.64s cannot serve the purpose %s; allowed: %s", name, purpose, strings.Join(fitting, ", "))
 	}
 
 	return checkMLDSAPurpose(name, purpose)

@@ -19,6 +19,7 @@ import (
 	"chancery/audit/logformat"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/protocol"
+	"chancery/internal/phrase"
 )
 
 // Order says which process to start.
@@ -151,7 +152,7 @@ func prepare(o Order) (setup protocol.Setup, soPIN, userPIN string, err error) {
 	}
 	if o.PINs.User && o.Keeper == nil {
 		if userPIN, setup.UserPIN, err = o.HSM.ReadPIN(protocol.PINOfUser); err != nil {
-			return setup, "", "", fmt.Errorf("getting the PIN of HSM %s: %w", o.HSM.Name, err)
+			return setup, "", "", phrase.Errorf("getting the PIN of HSM %s: %w", o.HSM.Name, err)
 		}
 	}
 	return setup, soPIN, userPIN, nil

@@ -11,6 +11,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/policy"
 	"chancery/api/rbac"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 	"chancery/kms"
 	"chancery/kms/blob"
@@ -119,13 +120,13 @@ func (s Service) Pending(ctx context.Context, _ admin.Principal, _ string, _ int
 }
 
 // Plan warns of every sealing policy, and of a profile that is for nobody.
-func (Service) Plan(_ context.Context, _ admin.Principal, changes []policy.Change) (warnings []string, _ error) {
+func (Service) Plan(_ context.Context, _ admin.Principal, changes []policy.Change) (warnings []phrase.Phrase, _ error) {
 	for _, c := range changes {
 		if c.Kind == kms.PolicyKind {
-			warnings = append(warnings, "there is no key "+c.Name+" yet; check the name")
+			warnings = append(warnings, phrase.Of("there is no key %s yet; check the name", c.Name))
 		}
 		if c.Kind == "profile" && bytes.Contains(c.Document, []byte(`"requesters":["nobody"]`)) {
-			warnings = append(warnings, "provisioner default would refuse every order with profile "+c.Name)
+			warnings = append(warnings, phrase.Literal("provisioner default would refuse every order with profile "+c.Name))
 		}
 	}
 	return warnings, nil

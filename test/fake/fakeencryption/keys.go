@@ -10,6 +10,7 @@ import (
 	"chancery/cmd/features"
 	"chancery/feature"
 	"chancery/hsmstore"
+	"chancery/internal/phrase"
 	"chancery/kms"
 	"chancery/ops/keys"
 	"chancery/test/fake/stub"
@@ -26,7 +27,7 @@ func KeyService(list func() []hsmstore.KeyInfo) keys.Service {
 		Keys: list, Standings: standings, Activity: Service{}, Now: func() time.Time { return when },
 		Purposes:   keys.Purposes(features.All()),
 		Policies:   stub.Policies(func(context.Context) (*policy.Set, error) { return policy.NewSet(), nil }),
-		IfDisabled: func(context.Context, string) []string { return nil },
+		IfDisabled: func(context.Context, string) []phrase.Phrase { return nil },
 	}
 }
 

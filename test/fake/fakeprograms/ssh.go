@@ -136,7 +136,7 @@ func (SSH) Invite(
 	}
 	if len(hosts) == 0 {
 		return devices.Invited{}, refusal.New(refusal.BadName, "principals",
-			"name 1 to 32 principals; role default allows dns:**.net.example")
+			"name 1 to %d principals; role %s allows %s", 32, "default", "dns:**.net.example")
 	}
 	i := invitation("00112233445566af", 10, hosts...)
 	i.Provisioner = "ssh:default/default"

@@ -19,6 +19,7 @@ import (
 	"chancery/hsmstore/hsmapi"
 	"chancery/hsmstore/protocol"
 	"chancery/internal/dn"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 	"chancery/ops/cas"
 	"chancery/ops/health"
@@ -277,10 +278,11 @@ func (fakeHierarchy) CRL(_ context.Context, issuer string, _ uint64, _ bool) (*r
 func (fakeHierarchy) Rotation(_ context.Context, issuer string) ([]cas.RotationStep, error) {
 	return []cas.RotationStep{
 		{
-			What: "new issuer issuing-2 under root", State: "next", Action: admin.MakeIssuer, Parameters: admin.IssuerParameters{
+			What: phrase.Plain("new issuer issuing-2 under root"), State: "next",
+			Action: admin.MakeIssuer, Parameters: admin.IssuerParameters{
 				Name: "issuing-2", Parent: "root", Profile: "issuing", Subject: dn.Name{{Type: dn.CN, Value: "x"}}, Algorithm: "P-256",
 			},
-		}, {What: "the last certificate of issuing ends", State: "later", When: Start.AddDate(0, 3, 0)},
+		}, {What: phrase.Plain("the last certificate of issuing ends"), State: "later", When: Start.AddDate(0, 3, 0)},
 	}, nil
 }
 

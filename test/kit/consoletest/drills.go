@@ -15,6 +15,7 @@ import (
 	"chancery/ca/renewal"
 	"chancery/ca/revocation"
 	"chancery/internal/dn"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 	"chancery/ops/cas"
 )
@@ -51,13 +52,14 @@ func (f *FakeDrills) Replacement(_ context.Context, issuer string) (*cas.Replace
 	next := f.Next
 	if f.Evil != "" {
 		return &cas.Replacement{
-			Successor: f.Evil, Steps: []cas.RotationStep{{What: f.Evil, State: "next"}}, Reports: []uint64{7}, Failed: f.Evil,
+			Successor: f.Evil, Steps: []cas.RotationStep{{What: phrase.Plain(f.Evil), State: "next"}}, Reports: []uint64{7}, Failed: f.Evil,
 		}, nil
 	}
 
-	if next.What == "" {
+	if next.What.IsZero() {
 		next = cas.RotationStep{
-			What: "new issuer issuing-2 under root", State: "next", Action: admin.MakeIssuer, Parameters: admin.IssuerParameters{
+			What: phrase.Plain("new issuer issuing-2 under root"), State: "next",
+			Action: admin.MakeIssuer, Parameters: admin.IssuerParameters{
 				Name: "issuing-2", Parent: "root", Profile: "issuing", Subject: dn.Name{{Type: dn.CN, Value: "x"}}, Algorithm: "P-256",
 			},
 		}

@@ -5,6 +5,7 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/internal/phrase"
 	"chancery/kms"
 	"chancery/ops/keys"
 	"chancery/test/fake/fakeencryption"
@@ -14,7 +15,7 @@ func (f *Fixture) keyService() keys.Service {
 	keyService := fakeencryption.KeyService(f.Cluster.Keys)
 	keyService.Policies = f.Policies
 	keyService.Now = f.Clock
-	keyService.IfDisabled = func(ctx context.Context, key string) []string { return fakeHealth{f}.Report(ctx).StopsWith(key) }
+	keyService.IfDisabled = func(ctx context.Context, key string) []phrase.Phrase { return fakeHealth{f}.Report(ctx).StopsWith(key) }
 	return keyService
 }
 

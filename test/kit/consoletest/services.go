@@ -155,7 +155,7 @@ func (p *fakePolicies) Canonical(kind, name string, text []byte) ([]byte, error)
 	}[kind]
 	if check != nil {
 		if err := check(name, v); err != nil {
-			return nil, &refusal.Error{Field: "document", Detail: audit.Text(err.Error(), 1000)}
+			return nil, refusal.New(refusal.BadDocument, "document", "%s", err)
 		}
 	}
 

@@ -11,6 +11,7 @@ import (
 	"chancery/ca/firedrill"
 	"chancery/ca/renewal"
 	"chancery/ca/revocation"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 	"chancery/ops/cas"
 )
@@ -26,7 +27,7 @@ func (f fakeDrills) Replacement(_ context.Context, issuer string) (*cas.Replacem
 	at := time.Unix(1790000000, 0)
 	return &cas.Replacement{
 		Successor: "issuing-2", Left: 3, Replaced: 1, Window: renewal.Window{Start: at, End: at.Add(time.Hour), Waves: 4},
-		Steps: []cas.RotationStep{{What: "new issuer issuing-2", State: "next"}},
+		Steps: []cas.RotationStep{{What: phrase.Plain("new issuer issuing-2"), State: "next"}},
 	}, *f.fail
 }
 

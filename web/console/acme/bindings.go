@@ -159,7 +159,7 @@ func (h *Handlers) newBinding(w http.ResponseWriter, r *kit.Request) error {
 		var refused *acme.Problem
 		switch {
 		case errors.As(err, &refused):
-			status, d.Problem = http.StatusUnprocessableEntity, kit.Untrusted(refused.Detail)
+			status, d.Problem = http.StatusUnprocessableEntity, kit.Untrusted(r.Lang.Error(refused))
 		case err != nil:
 			return err
 		default:

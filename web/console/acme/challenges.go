@@ -67,7 +67,7 @@ func (h *Handlers) testChallenge(w http.ResponseWriter, r *kit.Request) error {
 		d.Order = order
 	}
 	if report.Failure != nil {
-		d.Fault = kit.Sanitize(v.Lang.Message(report.Failure.Detail), detailRunes)
+		d.Fault = kit.Sanitize(v.Lang.Phrase(report.Failure.Phrase()), detailRunes)
 		d.Remedy = remedyText(v, acme.RemedyFor(report.Failure))
 	}
 

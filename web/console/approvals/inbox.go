@@ -157,7 +157,7 @@ var stateTones = map[admin.State]string{
 // HeldUp reports whether a request has all its votes, and waits for something else, such as an SO PIN.
 func HeldUp(v *kit.View, a *admin.Approval) bool {
 	deciding, stillCounts := a.Voters(v.Session.UserList)
-	if a.State != admin.Pending || a.WaitsFor == "" || !stillCounts {
+	if a.State != admin.Pending || a.WaitsFor.IsZero() || !stillCounts {
 		return false
 	}
 	return !slices.ContainsFunc(requirementRows(v, deciding, a.Votes), requirementRow.isOpen)
@@ -168,7 +168,7 @@ func (r requirementRow) isOpen() bool {
 }
 
 func proposalState(v *kit.View, a *admin.Approval) kit.Badge {
-	if HeldUp(v, a) && a.Obsolete == "" {
+	if HeldUp(v, a) && a.Obsolete.IsZero() {
 		return v.Badge("warn", "proposal.heldUp")
 	}
 	tone, ok := stateTones[a.State]

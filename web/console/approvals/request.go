@@ -297,7 +297,8 @@ func (h *Handlers) describeProgress(ctx context.Context, v *kit.View, a *admin.A
 	d.Leaf, d.EndLeaf = a.Leaf, a.EndLeaf
 	d.Result, d.Reason = kit.Verbatim(a.Result), kit.Untrusted(a.Reason)
 	d.Approvers, d.Rejecters = voters(a, quorum.Approve), voters(a, quorum.Reject)
-	d.WaitsFor, d.Obsolete = kit.Untrusted(a.WaitsFor), kit.Untrusted(a.Obsolete)
+	d.WaitsFor = v.Lang.WaitsFor(a)
+	d.Obsolete = kit.Untrusted(v.Lang.Phrase(a.Obsolete))
 	d.Own, d.MayVote = isRequester(s, a), AwaitsVote(s, a, v.Now)
 	d.Voted = slices.ContainsFunc(a.Votes, func(v quorum.VoteRecord) bool { return v.Officer == s.Officer.Name })
 	deciding, stillCounts := a.Voters(now)

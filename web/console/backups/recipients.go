@@ -70,7 +70,9 @@ func (h *Handlers) show(w http.ResponseWriter, r *kit.Request, status int, refus
 	d := backupsData{Answer: answer(v, facts), Refused: refused}
 	for _, f := range report.Shown() {
 		if f.Kind.Job == healthcheck.Restore {
-			d.Findings = append(d.Findings, findingRow{kit.Untrusted(f.Text), kit.Untrusted(v.Advice(rbac.ManageBackups, f.Remedy))})
+			d.Findings = append(d.Findings, findingRow{
+				kit.Untrusted(v.SayInFull(f.Text)), kit.Untrusted(v.Advice(rbac.ManageBackups, f.Remedy)),
+			})
 		}
 	}
 
@@ -88,7 +90,7 @@ func (h *Handlers) show(w http.ResponseWriter, r *kit.Request, status int, refus
 
 	configured, err := h.Tokens.BackupNames()
 	if err != nil { // the rest of the page is still true
-		d.Unreadable = kit.Untrusted(err.Error())
+		d.Unreadable = kit.Untrusted(v.Lang.Error(err))
 	}
 	d.Candidates = slices.DeleteFunc(configured, func(name string) bool {
 		return slices.ContainsFunc(all, func(r hsmstore.RecipientStatus) bool { return r.Name == name && !r.Removed })

@@ -22,7 +22,7 @@ func (h *Handlers) refuse(w http.ResponseWriter, r *kit.Request, shown, cause er
 		return shown
 	}
 
-	why := refusal{Name: kit.Untrusted(r.PathValue("name")), Detail: f.Detail}
+	why := refusal{Name: kit.Untrusted(r.PathValue("name")), Detail: kit.Untrusted(r.Lang.Detail(f))}
 	switch {
 	case errors.Is(cause, hsmstore.ErrToken):
 		why.Remedy = "backup.cure.token"

@@ -64,7 +64,7 @@ func (h *Handlers) loadDrill(r *kit.Request, v *kit.View) (d drillData, err erro
 		Reports:   now.Reports,
 		Running:   now.Running,
 		Looked:    kit.Thousands(uint64(now.Looked)),
-		Failed:    translate(v, now.Failed),
+		Failed:    kit.Untrusted(v.Lang.Message(now.Failed)),
 	}
 
 	if all := now.Left + now.Replaced; all > 0 {
@@ -132,7 +132,7 @@ func (h *Handlers) askReplacement(w http.ResponseWriter, r *kit.Request) error {
 
 	for _, s := range now.Steps {
 		if s.State == "next" && s.Action != "" {
-			r.Fields.Set("reason", "The key of issuer "+i.Name+" is compromised: "+s.What)
+			r.Fields.Set("reason", "The key of issuer "+i.Name+" is compromised: "+s.What.String())
 			return h.Drafts.Show(w, r, "cas", s.Action, s.Parameters)
 		}
 	}

@@ -62,8 +62,7 @@ func (h *Handlers) Table() kit.Table {
 			Page: "cas", Text: "nav.cas", Icon: "tree", Shortcut: "i",
 			AnyOf: []rbac.Permission{rbac.ReadCertificates}, To: urls.CAs.List(),
 		}},
-		Topics:  []kit.Topic{{Name: "drills", Permission: rbac.ReadCertificates, State: h.drillsState}},
-		English: phrases,
+		Topics: []kit.Topic{{Name: "drills", Permission: rbac.ReadCertificates, State: h.drillsState}},
 		PolicyHomes: map[string]kit.PolicyHome{
 			ca.IssuerPolicy: {Page: "cas", Text: "nav.cas", Permission: rbac.ReadCertificates, To: urls.CAs.List()},
 			ca.ServerPolicy: {Page: "cas", Text: "nav.cas", Permission: rbac.ReadCertificates, To: urls.CAs.List()},

@@ -10,6 +10,7 @@ import (
 	"chancery/api"
 	"chancery/ca"
 	"chancery/ca/firedrill"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 	"chancery/ops/cas"
 	"chancery/web/console/kit"
@@ -113,7 +114,7 @@ func (h *Handlers) reportPage(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	for _, s := range report.Steps {
-		d.Done = append(d.Done, newRotationRow(v, cas.RotationStep{What: s.What, State: s.State}))
+		d.Done = append(d.Done, newRotationRow(v, cas.RotationStep{What: phrase.Plain(s.What), State: s.State}))
 	}
 
 	toll := func(list []firedrill.TollCount) (out []impactRow) {
@@ -128,7 +129,7 @@ func (h *Handlers) reportPage(w http.ResponseWriter, r *kit.Request) error {
 	d.Hidden = len(report.Toll.Cases) - len(list) + report.Toll.More
 
 	for _, x := range list {
-		row := caseRow{Serial: x.Serial, Who: v.Requester(x.Requester), Why: translate(v, x.Why)}
+		row := caseRow{Serial: x.Serial, Who: v.Requester(x.Requester), Why: kit.Untrusted(v.Lang.Message(x.Why))}
 		for _, name := range x.Names {
 			row.Names = append(row.Names, kit.Untrusted(name))
 		}

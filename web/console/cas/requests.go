@@ -45,7 +45,7 @@ type rotationRow struct {
 
 func newRotationRow(v *kit.View, s cas.RotationStep) rotationRow {
 	tones := map[string]string{"done": "ok", "next": "warn", "later": "idle"}
-	return rotationRow{translate(v, s.What), v.Badge(tones[s.State], "rotate."+s.State), v.Timestamp(s.When)}
+	return rotationRow{kit.Untrusted(v.Lang.Phrase(s.What)), v.Badge(tones[s.State], "rotate."+s.State), v.Timestamp(s.When)}
 }
 
 // revocationOf returns what revokes the CA that the path names: for a CA whose key is elsewhere, all its certificates in force.

@@ -3,6 +3,7 @@ package cas
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"net/http"
 	"strconv"
 	"strings"
@@ -108,7 +109,7 @@ func (h *Handlers) sign(w http.ResponseWriter, r *kit.Request) error {
 	csr, err := certfile.Request([]byte(values["csr"]))
 	if err != nil {
 		delete(values, "csr") // the value may be a private key
-		return h.showSign(w, r, values, errors.New("csr: "+err.Error()))
+		return h.showSign(w, r, values, fmt.Errorf("csr: %w", err))
 	}
 
 	pathLen, err := strconv.Atoi(values["path_len"])
@@ -121,7 +122,7 @@ func (h *Handlers) sign(w http.ResponseWriter, r *kit.Request) error {
 		Validity: values["validity"], Permit: certprofile.SplitRules(values["permit"]), Deny: certprofile.SplitRules(values["deny"]),
 	})
 	if f := kit.AsFailure(err); f.Status == http.StatusUnprocessableEntity {
-		return h.showSign(w, r, values, errors.New(string(f.Detail)))
+		return h.showSign(w, r, values, errors.New(r.Lang.Detail(f)))
 	}
 
 	return err
@@ -147,7 +148,7 @@ func (h *Handlers) showSign(w http.ResponseWriter, r *kit.Request, values map[st
 
 	status := http.StatusOK
 	if problem != nil {
-		d.Problem = kit.Verbatim(problem.Error())
+		d.Problem = kit.Verbatim(r.Lang.Error(problem))
 		status = http.StatusUnprocessableEntity
 	}
 

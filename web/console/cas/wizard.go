@@ -66,7 +66,7 @@ func (h *Handlers) wizardStep(w http.ResponseWriter, r *kit.Request) error {
 
 	err = h.Drafts.Show(w, r, "cas", admin.MakeIssuer, p)
 	if f := kit.AsFailure(err); f.Status == http.StatusUnprocessableEntity {
-		return h.showWizard(w, r, "limits", errors.New(string(f.Detail)))
+		return h.showWizard(w, r, "limits", errors.New(r.Lang.Detail(f)))
 	}
 
 	return err
@@ -95,7 +95,7 @@ func (h *Handlers) showWizard(w http.ResponseWriter, r *kit.Request, step string
 	algorithms := append([]string{"P-256", "P-384", "RSA-3072", "RSA-4096"}, keys.PostQuantum(h.Cluster.HSMs(), audit.PurposeIssuer)...)
 	d.Algorithms = kit.Choices(algorithms, d.Values["algorithm"])
 	if problem != nil {
-		d.Problem, status = kit.Verbatim(problem.Error()), http.StatusUnprocessableEntity
+		d.Problem, status = kit.Verbatim(r.Lang.Error(problem)), http.StatusUnprocessableEntity
 	}
 
 	return bundle.Show(w, status, "newca", v.With(d))

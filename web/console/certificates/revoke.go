@@ -281,7 +281,9 @@ func (h *Handlers) applyChange(x change) kit.Handler {
 			return kit.Redirect(w, urls.Certificates.Show(found.Serial))
 		}
 		if refusal.Is(err, refusal.WrongState) { // the page of other refusals says that nothing was changed
-			return kit.Failure{Status: http.StatusConflict, Text: "error.partlyRevoked", Detail: kit.Untrusted(refusal.As(err).Detail)}
+			return kit.Failure{
+				Status: http.StatusConflict, Text: "error.partlyRevoked", Detail: kit.Untrusted(r.Lang.Error(refusal.As(err))),
+			}
 		}
 		if err != nil {
 			return err

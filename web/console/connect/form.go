@@ -202,7 +202,7 @@ func (h *Handlers) review(w http.ResponseWriter, r *kit.Request) error {
 	p, err := h.Connections.Plan(r.Context(), r.Session.Principal.Requester(), options)
 	if refused := refusal.As(err); refused != nil && slices.Contains(formFields, refused.Field) && refused.Field != "use" {
 		v := h.formView(r, options.Use)
-		v.Reject(refused.Field, v.Lang.Refusal(refused))
+		v.Reject(refused.Field, v.Lang.Error(refused))
 		return h.showForm(w, r, http.StatusUnprocessableEntity, v, options.Use, options.Key)
 	}
 	if err != nil {

@@ -53,9 +53,9 @@ func (h *Handlers) setup(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	d := setupData{Connection: p, ID: a.ID, State: a.State, Want: a.Quorum, Manifests: kit.Untrusted(p.Result.Manifests)}
-	d.Problem = kit.Untrusted(a.Reason + a.Obsolete)
+	d.Problem = kit.Untrusted(r.Lang.Message(a.Reason) + r.Lang.Phrase(a.Obsolete))
 	if d.Problem == "" {
-		d.Problem = kit.Untrusted(a.WaitsFor)
+		d.Problem = r.Lang.WaitsFor(a)
 	}
 
 	for _, vote := range a.Votes {
@@ -65,7 +65,7 @@ func (h *Handlers) setup(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	v := r.View("connect", "nav.connect", &d)
-	d.IsBlocked = a.WaitsFor != "" && d.Have >= d.Want
+	d.IsBlocked = !a.WaitsFor.IsZero() && d.Have >= d.Want
 	if r.Partial && d.Open() {
 		return bundle.ShowBlock(w, http.StatusOK, "setup", "state", v)
 	}

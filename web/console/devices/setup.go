@@ -33,9 +33,9 @@ func showSetup(w http.ResponseWriter, status int, v *kit.View) error {
 // setup is POST of the same path: it drafts the one request for a provisioner and its key.
 func (h *Handlers) setup(w http.ResponseWriter, r *kit.Request) error {
 	field := func(name string) string { return strings.TrimSpace(r.Fields.Get(name)) }
-	reject := func(field, english string) error {
+	reject := func(field string, why error) error {
 		v := r.View("devices", "devices.setup", nil)
-		v.Reject(field, v.Lang.Message(english))
+		v.Reject(field, v.Lang.Error(why))
 		return showSetup(w, http.StatusUnprocessableEntity, v)
 	}
 
@@ -54,13 +54,13 @@ func (h *Handlers) setup(w http.ResponseWriter, r *kit.Request) error {
 
 	p, err := h.Connections.Plan(r.Context(), r.Session.Principal.Requester(), options)
 	if refused := refusal.As(err); refused != nil {
-		return reject(setupFieldOf(refused), refused.Detail)
+		return reject(setupFieldOf(refused), refused)
 	}
 	if err != nil {
 		return err
 	}
 	if p.IsFulfilled() {
-		return reject("name", setup.ErrFulfilled.Error())
+		return reject("name", setup.ErrFulfilled)
 	}
 
 	return h.Drafts.Show(w, r, "devices", admin.ConnectProgram, p)

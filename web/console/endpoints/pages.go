@@ -150,7 +150,7 @@ func (h *Handlers) edit(w http.ResponseWriter, r *kit.Request) error {
 	list, err := endpoint.Parse([]byte(r.Fields.Get("list")))
 	if err != nil {
 		v := r.View("endpoints", "endpoints.edit", r.Fields.Get("list"))
-		v.Reject("list", v.Lang.Message(err.Error()))
+		v.Reject("list", v.Lang.Error(err))
 		return bundle.Show(w, http.StatusUnprocessableEntity, "edit", v)
 	}
 

@@ -1,6 +1,7 @@
 package hsms
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 	"strings"
@@ -53,7 +54,7 @@ func (h *Handlers) diagnosis(v *kit.View, name string, d doctor.Diagnosis) diagn
 			State:  v.Badge("ok", "step.ok"),
 			Detail: kit.Untrusted(s.Detail),
 			Cause:  kit.Untrusted(s.Cause),
-			Next:   kit.Untrusted(s.Next),
+			Next:   kit.Untrusted(d.Fill(v.Lang.Message(cmp.Or(s.Advice, s.Next)))),
 		}
 
 		switch {

@@ -12,6 +12,7 @@ import (
 
 	"chancery/api/rbac"
 	"chancery/hsmstore"
+	"chancery/internal/phrase"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -115,7 +116,7 @@ func (h *Handlers) driftData(v *kit.View) driftData {
 	}
 	for _, f := range d.Findings {
 		out.Findings = append(out.Findings, findingRow{kit.Untrusted(v.Label("drift.", string(f.Kind))), kit.Untrusted(f.Key),
-			kit.Untrusted(f.HSM), kit.Untrusted(f.Detail), kit.Untrusted(v.Advice(rbac.ManageHSM, f.Remedy))})
+			kit.Untrusted(f.HSM), kit.Untrusted(f.Detail), kit.Untrusted(v.Advice(rbac.ManageHSM, phrase.Plain(f.Remedy)))})
 	}
 
 	return out
@@ -232,7 +233,7 @@ func Rows(v *kit.View, hsms []hsmstore.HSMStatus, keys []hsmstore.KeyInfo) []Row
 		}
 
 		if m.Err != nil {
-			row.Err = kit.Untrusted(m.Err.Error())
+			row.Err = kit.Untrusted(v.Lang.Error(m.Err))
 		}
 
 		for _, k := range keys {

@@ -86,7 +86,7 @@ func (h *Handlers) issue(m mode) kit.Handler {
 
 		err = h.issueOrAsk(w, r, values, earlier)
 		if refused := refusal.As(err); refused != nil {
-			return h.showForm(w, r, m, values, earlier, r.Site.Language(r.Request).Refusal(refused))
+			return h.showForm(w, r, m, values, earlier, r.Site.Language(r.Request).Error(refused))
 		}
 
 		return err

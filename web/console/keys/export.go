@@ -62,7 +62,7 @@ func (h *Handlers) prepareExport(r *kit.Request, v *kit.View, page *kit.FormPage
 	}
 
 	for _, effect := range k.IfExported(h.Keys.Purposes, version) {
-		page.Impact = append(page.Impact, kit.Sanitize(v.Lang.Message(effect), kit.MaxRunes))
+		page.Impact = append(page.Impact, kit.Sanitize(v.Lang.Phrase(effect), kit.MaxRunes))
 	}
 	return nil
 }

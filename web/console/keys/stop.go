@@ -163,7 +163,7 @@ func (h *Handlers) showStop(w http.ResponseWriter, r *kit.Request, v *kit.View, 
 		}
 
 		for _, effect := range impact.Effects {
-			d.Effects = append(d.Effects, kit.Untrusted(v.Lang.Message(effect)))
+			d.Effects = append(d.Effects, kit.Untrusted(v.Lang.Phrase(effect)))
 		}
 		if may(v, rbac.ReadKeys, k) {
 			d.Users = useRows(v, impact.Users[:min(len(impact.Users), shownUsers)])

@@ -59,7 +59,7 @@ func scheduleText(v *kit.View, k keys.Key) string {
 func (h *Handlers) versions(r *kit.Request, v *kit.View, k keys.Key, top head) (any, error) {
 	d := versionsData{head: top, Rotation: scheduleText(v, k)}
 	if err := k.MayRotate(h.Keys.Purposes); err != nil {
-		d.Rotation = v.Lang.Refusal(refusal.As(err))
+		d.Rotation = v.Lang.Error(refusal.As(err))
 	} else if may(v, rbac.Propose, k) && k.State != keys.Destroyed {
 		d.Schedule = []kit.ActionLink{{ID: "schedule", Text: v.Lang.Text("schedule.button"), To: urls.Keys.Act("schedule", k.Name)}}
 	}
@@ -162,7 +162,7 @@ func (h *Handlers) prepareRotate(r *kit.Request, v *kit.View, page *kit.FormPage
 	page.Parent = urls.Keys.Show(k.Name)
 	page.Alternatives = []kit.ActionLink{{Text: v.Lang.Text("schedule.button"), To: urls.Keys.Act("schedule", k.Name)}}
 	for _, line := range plan.Describe(h.Keys.Purposes) {
-		page.Notes = append(page.Notes, kit.Verbatim(v.Lang.Message(line)))
+		page.Notes = append(page.Notes, kit.Verbatim(v.Lang.Phrase(line)))
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ type Failure struct {
 	RetryAfter int    // seconds, for Retry-After
 	Detail     Untrusted
 
-	refusal *refusal.Error // the refusal that Detail is from, if any
+	cause error // what Detail is the text of, or nil
 }
 
 func (f Failure) Error() string { return strconv.Itoa(f.Status) + " " + f.Text }
@@ -80,7 +80,7 @@ func AsFailure(err error) Failure {
 // failureOf returns what the user is told about a refusal.
 func failureOf(refused *refusal.Error) Failure {
 	with := func(status int, text string) Failure {
-		return Failure{Status: status, Text: text, Detail: Untrusted(refused.Detail), refusal: refused}
+		return Failure{Status: status, Text: text, Detail: Untrusted(refused.Detail), cause: refused}
 	}
 
 	switch refused.Code {
@@ -161,10 +161,10 @@ func ClusterFailure(err error) error {
 	if errors.Is(err, hsmstore.ErrNoHSM) {
 		status = http.StatusNotFound
 	}
-	return Failure{Status: status, Text: "error.cluster", Detail: Untrusted(err.Error())}
+	return Failure{Status: status, Text: "error.cluster", Detail: Untrusted(err.Error()), cause: err}
 }
 
 // InvalidRequest tells the user why a request to the officers cannot be drafted.
 func InvalidRequest(err error) error {
-	return Failure{Status: http.StatusUnprocessableEntity, Text: "error.board", Detail: Untrusted(err.Error())}
+	return Failure{Status: http.StatusUnprocessableEntity, Text: "error.board", Detail: Untrusted(err.Error()), cause: err}
 }

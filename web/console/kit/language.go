@@ -7,6 +7,8 @@ import (
 
 	"golang.org/x/text/language"
 
+	"chancery/admin"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 	"chancery/web/console/messages"
 )
@@ -87,46 +89,48 @@ func (l Lang) Text(key string, args ...any) string {
 	return s
 }
 
-// Message translates a finished English text, such as a stored reason or a worker's message.
+// Message translates a finished English text, such as a stored reason, if the catalogue has it word for word.
 func (l Lang) Message(english string) string {
 	if l.Tag == Japanese {
 		return messages.Japanese(english)
 	}
-	return tradeWords.Replace(english)
+	return english
 }
 
-// Refusal translates a refusal by its format. A refusal whose detail was composed in another way is translated as a [Lang.Message].
-func (l Lang) Refusal(refused *refusal.Error) string {
-	isFormatted := refused.Format != "" && fmt.Sprintf(refused.Format, refused.Args...) == refused.Detail
-	if l.Tag == Japanese && isFormatted {
-		if text, known := messages.JapaneseFormat(refused.Format, refused.Args); known {
-			return text
-		}
+// Phrase translates a phrase. The result is as untrusted as its values.
+func (l Lang) Phrase(p phrase.Phrase) string {
+	return p.Render(l.Message, l.valueText)
+}
+
+func (l Lang) valueText(value any) string {
+	switch value := value.(type) {
+	case error:
+		return l.Phrase(phrase.OfError(value))
+	case phrase.Message:
+		return l.Message(string(value))
 	}
-	return l.Message(refused.Detail)
+	return phrase.Of("%s", value).String()
+}
+
+// Error translates the text of an error. Of a refusal it returns only the detail, without the code and the field.
+func (l Lang) Error(err error) string {
+	if refused, isRefusal := err.(*refusal.Error); isRefusal { //nolint:errorlint // an error that wraps a refusal says more than it
+		return l.Phrase(refused.Phrase())
+	}
+	return l.Phrase(phrase.OfError(err))
 }
 
 // Detail translates the detail of a failure, which may be "".
 func (l Lang) Detail(f Failure) string {
-	if f.refusal != nil {
-		return l.Refusal(f.refusal)
+	if f.cause != nil {
+		return l.Error(f.cause)
 	}
 	return l.Message(string(f.Detail))
 }
 
-// tradeWords gives today's terms to stored messages, which keep the released ones. Do not extend it: reword other messages at their source.
-var tradeWords = strings.NewReplacer(
-	"HSM member", "HSM", "this member", "this HSM", "of member ", "of HSM ", "the member then", "the HSM then",
-	"remove the member", "remove the HSM", "fence the member", "fence the HSM",
-	"on the roster", "among the users", "the roster of the officers", "the users or approval rules",
-)
-
-// form translates the wording of a phrase.
-func (l Lang) form(english string) string {
-	if l.Tag == Japanese {
-		return messages.JapaneseForm(english)
-	}
-	return english
+// WaitsFor says what a request lacks besides votes. A command in that gets the ID of the request.
+func (l Lang) WaitsFor(a *admin.Approval) Untrusted {
+	return Untrusted(strings.Replace(l.Phrase(a.WaitsFor), "supply-so-pins REQUEST ", "supply-so-pins "+a.ID+" ", 1))
 }
 
 // Has reports whether there is a text for a key.

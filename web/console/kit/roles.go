@@ -5,6 +5,7 @@ import (
 
 	"chancery/admin"
 	"chancery/api/rbac"
+	"chancery/internal/phrase"
 )
 
 // RoleText is a role with its limits, in words.
@@ -46,9 +47,9 @@ func RolesWith(p rbac.Permission) (out []rbac.Role) {
 }
 
 // Advice returns what to do about a problem if the user has the permission to do it, and otherwise whom to tell.
-func (v *View) Advice(p rbac.Permission, remedy string) Verbatim {
-	if remedy == "" || v.Session.Principal.MaySome(p) {
-		return Verbatim(remedy)
+func (v *View) Advice(p rbac.Permission, remedy phrase.Phrase) Verbatim {
+	if remedy.IsZero() || v.Session.Principal.MaySome(p) {
+		return v.SayInFull(remedy)
 	}
 	var roles []string
 	for _, role := range RolesWith(p) {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json/v2"
-	"fmt"
 	"strings"
 	"sync"
 	"time"
@@ -51,12 +50,12 @@ const maxName = 200
 
 // Say returns a phrase in the language of the page, with its names made harmless.
 func (v *View) Say(p phrase.Phrase) string {
-	return p.Render(v.Lang.form, func(value any) string { return Sanitize(v.valueText(value), maxName) })
+	return p.Render(v.Lang.Message, func(value any) string { return Sanitize(v.valueText(value), maxName) })
 }
 
 // SayInFull is [View.Say] for what officers decide on. It shortens nothing.
 func (v *View) SayInFull(p phrase.Phrase) Verbatim {
-	return Verbatim(p.Render(v.Lang.form, v.valueText))
+	return Verbatim(p.Render(v.Lang.Message, v.valueText))
 }
 
 // valueText writes a value of a phrase. The result is as untrusted as the value.
@@ -66,10 +65,8 @@ func (v *View) valueText(value any) string {
 		return v.Timestamp(value).String()
 	case phrase.Term:
 		return v.Label(value.Set, value.Code)
-	case phrase.Message:
-		return v.Lang.Message(string(value))
 	}
-	return fmt.Sprint(value)
+	return v.Lang.valueText(value)
 }
 
 // Piece is a part of a sentence.
@@ -81,7 +78,7 @@ type Piece struct {
 // HeadlineInPieces is [View.Headline] for a page that marks the names, as "the CA issuing" and "the key orders" read like ordinary words.
 func (v *View) HeadlineInPieces(title phrase.Phrase) (pieces []Piece) {
 	const edge = "\x00" // which no sanitized name has
-	text := title.Render(v.Lang.form, func(value any) string { return edge + Sanitize(v.valueText(value), maxName) + edge })
+	text := title.Render(v.Lang.Message, func(value any) string { return edge + Sanitize(v.valueText(value), maxName) + edge })
 	for i, part := range strings.Split(phrase.Capitalized(text), edge) {
 		pieces = append(pieces, Piece{Text: part, IsName: i%2 == 1})
 	}

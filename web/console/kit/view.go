@@ -3,7 +3,6 @@ package kit
 import (
 	"fmt"
 	"net/http"
-	"strings"
 	"time"
 
 	"chancery/api/rbac"
@@ -52,7 +51,7 @@ func (v *View) FeatureOff() string {
 	if v.request == nil || v.request.Off == nil {
 		return ""
 	}
-	return v.request.Off.Error()
+	return v.Lang.Error(v.request.Off)
 }
 
 // NeedsPasskey reports whether the user cannot submit requests because they came by single sign-on.
@@ -75,11 +74,6 @@ func (v *View) Message(text any) (any, error) {
 		return v.Lang.Message(text), nil
 	}
 	return nil, fmt.Errorf("a %T is not a message", text)
-}
-
-// MessageAbout is [View.Message] for what a request waits for. A command in it gets the ID of the request.
-func (v *View) MessageAbout(id string, text Untrusted) Untrusted {
-	return Untrusted(strings.Replace(v.Lang.Message(string(text)), "supply-so-pins REQUEST ", "supply-so-pins "+id+" ", 1))
 }
 
 // With is the view with other data, for a part of a page that repeats itself.

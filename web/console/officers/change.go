@@ -1,12 +1,12 @@
 package officers
 
 import (
-	"fmt"
 	"net/http"
 	"slices"
 
 	"chancery/admin"
 	"chancery/admin/quorum"
+	"chancery/internal/phrase"
 	"chancery/web/console/kit"
 )
 
@@ -44,7 +44,7 @@ func (h *Handlers) removeOfficer(w http.ResponseWriter, r *kit.Request) error {
 		name, n := r.Fields.Get("name"), len(next.Officers)
 		next.Officers = slices.DeleteFunc(next.Officers, func(o quorum.Officer) bool { return o.Name == name })
 		if len(next.Officers) == n {
-			return fmt.Errorf("%q is not among the users", kit.Sanitize(name, 64))
+			return phrase.Errorf("%q is not among the users", kit.Sanitize(name, 64))
 		}
 		for i := range next.Groups {
 			next.Groups[i].Members = slices.DeleteFunc(next.Groups[i].Members, func(m string) bool { return m == name })
@@ -81,7 +81,7 @@ func (h *Handlers) changeRoles(w http.ResponseWriter, r *kit.Request) error {
 		name := r.Fields.Get("name")
 		i := slices.IndexFunc(next.Officers, func(o quorum.Officer) bool { return o.Name == name })
 		if i < 0 {
-			return fmt.Errorf("%q is not among the users", kit.Sanitize(name, 64))
+			return phrase.Errorf("%q is not among the users", kit.Sanitize(name, 64))
 		}
 		roles, err := ParseRoles(r)
 		next.Officers[i].Roles = roles

@@ -51,11 +51,11 @@ func (h *Handlers) invite(w http.ResponseWriter, r *kit.Request) error {
 			return err
 		}
 		if denial != nil {
-			err = errors.New(denial.Detail)
+			err = denial
 		}
 	}
 	if err != nil {
-		d.Problem = kit.Untrusted(err.Error())
+		d.Problem = kit.Untrusted(v.Lang.Error(err))
 		if d.Roles, err = NewRolesForm(ctx, h.Core, v, roles); err != nil {
 			return err
 		}

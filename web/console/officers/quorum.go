@@ -2,7 +2,6 @@ package officers
 
 import (
 	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -10,6 +9,7 @@ import (
 	"strings"
 
 	"chancery/admin/quorum"
+	"chancery/internal/phrase"
 	"chancery/web/console/kit"
 )
 
@@ -101,7 +101,7 @@ func pickedGroups(fields url.Values) (groups []quorum.Group, err error) {
 
 		need := strings.TrimSpace(fields.Get(prefix + "need"))
 		if g.Quorum, err = strconv.Atoi(need); err != nil {
-			return nil, fmt.Errorf("group %s: %q is not a number", kit.Sanitize(g.Name, 64), kit.Sanitize(need, 20))
+			return nil, phrase.Errorf("group %s: %q is not a number", kit.Sanitize(g.Name, 64), kit.Sanitize(need, 20))
 		}
 		groups = append(groups, g)
 	}
@@ -119,12 +119,12 @@ func parseGroups(text string) (out []quorum.Group, err error) {
 		head, members, ok := strings.Cut(line, ":")
 		words := strings.Fields(head)
 		if !ok || len(words) != 2 {
-			return nil, fmt.Errorf("%q is not a group; write one per line as NAME M: member, member", kit.Sanitize(line, 100))
+			return nil, phrase.Errorf("%q is not a group; write one per line as NAME M: member, member", kit.Sanitize(line, 100))
 		}
 
 		g := quorum.Group{Name: words[0]}
 		if g.Quorum, err = strconv.Atoi(words[1]); err != nil {
-			return nil, fmt.Errorf("group %s: %q is not a number", kit.Sanitize(words[0], 64), kit.Sanitize(words[1], 20))
+			return nil, phrase.Errorf("group %s: %q is not a number", kit.Sanitize(words[0], 64), kit.Sanitize(words[1], 20))
 		}
 
 		for m := range strings.SplitSeq(members, ",") {

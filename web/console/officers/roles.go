@@ -1,11 +1,11 @@
 package officers
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
 	"chancery/api/rbac"
+	"chancery/internal/phrase"
 	"chancery/web/console/kit"
 )
 
@@ -151,7 +151,7 @@ func ParseRoles(r *kit.Request) (out []rbac.Assignment, err error) {
 		for _, l := range usualLimits[role] {
 			ticked[l.name] = r.Fields[l.field(role)]
 			if len(ticked[l.name]) > maxTicks || slices.Contains(ticked[l.name], "") {
-				return out, fmt.Errorf("role %s: tick at most %d names of each kind", role, maxTicks)
+				return out, phrase.Errorf("role %s: tick at most %d names of each kind", role, maxTicks)
 			}
 		}
 		out = append(out, ticked.assignments(role)...)

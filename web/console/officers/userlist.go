@@ -195,7 +195,7 @@ func requestFor(e admin.Enrolment, pending []*admin.Approval) string {
 		hasPasskey := slices.ContainsFunc(user.Passkeys, func(k quorum.Passkey) bool {
 			return len(e.Passkeys) > 0 && bytes.Equal(k.ID, e.Passkeys[0].ID)
 		})
-		if changesUsers && hasPasskey && a.Obsolete == "" {
+		if changesUsers && hasPasskey && a.Obsolete.IsZero() {
 			return a.ID
 		}
 	}

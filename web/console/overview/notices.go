@@ -60,7 +60,7 @@ func endpointNotices(v *kit.View, report *health.Report) []notice {
 
 	return []notice{{
 		State:  v.Badge("warn", "notice.endpoints", len(failing)),
-		Detail: kit.Untrusted(v.Lang.Message(failing[0].Text)), To: urls.Endpoints.List(),
+		Detail: kit.Untrusted(v.SayInFull(failing[0].Text)), To: urls.Endpoints.List(),
 	}}
 }
 
@@ -71,7 +71,7 @@ func requestNotices(v *kit.View, pending []*admin.Approval) (out []notice) {
 		if approvals.HeldUp(v, a) {
 			out = append(out, notice{
 				State:  v.Badge("warn", "notice.heldUp", v.ListedTitle(a)),
-				Remedy: v.MessageAbout(a.ID, kit.Untrusted(a.WaitsFor)), To: urls.Approvals.Show(a.ID),
+				Remedy: v.Lang.WaitsFor(a), To: urls.Approvals.Show(a.ID),
 			})
 		}
 		if approvals.AwaitsVote(v.Session, a, v.Now) {
@@ -109,7 +109,7 @@ func healthNotices(v *kit.View, report *health.Report) (out []notice) {
 
 		out = append(out, notice{
 			Button:  button,
-			State:   kit.Badge{Tone: tone, Icon: tone, Text: kit.Sanitize(v.Lang.Message(f.Text), kit.MaxRunes)},
+			State:   kit.Badge{Tone: tone, Icon: tone, Text: kit.Sanitize(v.Lang.Phrase(f.Text), kit.MaxRunes)},
 			To:      placeOf(v.Site, f),
 			Affects: kit.Untrusted(strings.Join(f.Affects, ", ")),
 			Remedy:  kit.Untrusted(v.Advice(rbac.Propose, f.Remedy)),
@@ -123,7 +123,7 @@ func healthNotices(v *kit.View, report *health.Report) (out []notice) {
 
 // placeOf returns the page on which a finding is dealt with.
 func placeOf(site *kit.Site, f healthcheck.Finding) urls.Path {
-	if rest, disabled := strings.CutPrefix(f.Remedy, "chancery key enable "); disabled { // whatever that key stops
+	if rest, disabled := strings.CutPrefix(f.Remedy.String(), "chancery key enable "); disabled { // whatever that key stops
 		key, _, _ := strings.Cut(rest, " ")
 		return urls.Keys.Show(key)
 	}

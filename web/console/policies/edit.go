@@ -126,7 +126,7 @@ func (h *Handlers) editPolicyPage(w http.ResponseWriter, r *kit.Request) error {
 // takesTestName reports whether a profile allows the default test name.
 func takesTestName(name, text string) bool {
 	p, err := certprofile.Read(name, []byte(text))
-	return err == nil && slices.Contains(p.Names.Kinds, san.DNS) && p.Names.Refuses(san.Name{Kind: san.DNS, Value: testNames}) == ""
+	return err == nil && slices.Contains(p.Names.Kinds, san.DNS) && p.Names.Refuses(san.Name{Kind: san.DNS, Value: testNames}).IsZero()
 }
 
 // retiring returns the policy of a key as it is in force, with another oldest_version.
@@ -242,7 +242,7 @@ func (h *Handlers) editPolicy(w http.ResponseWriter, r *kit.Request) error {
 
 	d := h.readEditor(r)
 	text, err := h.canonical(kind, name, d.Text)
-	if d.Problem = refusalText(err); d.Problem != "" {
+	if d.Problem = refusalText(r.Lang, err); d.Problem != "" {
 		return h.showEditor(w, r, http.StatusUnprocessableEntity, d)
 	}
 	if err != nil {
@@ -265,7 +265,7 @@ func (h *Handlers) editPolicy(w http.ResponseWriter, r *kit.Request) error {
 		}
 		err := h.draftPolicy(w, r, policy.Change{Kind: kind, Name: name, Document: text})
 		if f := kit.AsFailure(err); f.Status == http.StatusUnprocessableEntity {
-			d.Problem = f.Detail
+			d.Problem = kit.Untrusted(r.Lang.Detail(f))
 			return h.showEditor(w, r, f.Status, d)
 		}
 		return err
@@ -277,7 +277,7 @@ func (h *Handlers) editPolicy(w http.ResponseWriter, r *kit.Request) error {
 // preview checks the text of a policy and, for a profile, shows the certificate that the test request would get.
 func (h *Handlers) preview(ctx context.Context, v *kit.View, d editData) (*previewData, error) {
 	text, err := h.canonical(d.Kind, d.Name, d.Text)
-	if problem := refusalText(err); problem != "" {
+	if problem := refusalText(v.Lang, err); problem != "" {
 		return &previewData{Problem: problem}, nil
 	}
 	if err != nil {
@@ -322,7 +322,7 @@ func (h *Handlers) previewProfile(ctx context.Context, v *kit.View, d editData, 
 	p, err := previewer.Preview(ctx, request, "")
 	var denial *refusal.Error
 	if errors.As(err, &denial) {
-		return &previewData{Problem: kit.Untrusted(v.Lang.Refusal(denial))}, nil
+		return &previewData{Problem: kit.Untrusted(v.Lang.Error(denial))}, nil
 	}
 	if err != nil {
 		return nil, err
@@ -355,7 +355,7 @@ func (h *Handlers) previewProfile(ctx context.Context, v *kit.View, d editData, 
 // previewPlan shows why a request for changes would be refused, or whom they affect.
 func (h *Handlers) previewPlan(ctx context.Context, v *kit.View, changes ...policy.Change) (*previewData, error) {
 	warnings, err := h.PolicyPlanner.Plan(ctx, v.Session.Principal, changes)
-	if problem := string(refusalText(err)); problem != "" {
+	if problem := string(refusalText(v.Lang, err)); problem != "" {
 		problem = strings.TrimPrefix(problem, string(refusal.BadProposal)+": ")
 		if len(changes) == 1 { // the page names it
 			problem = strings.TrimPrefix(problem, changes[0].Kind+" "+changes[0].Name+": ")
@@ -368,7 +368,7 @@ func (h *Handlers) previewPlan(ctx context.Context, v *kit.View, changes ...poli
 
 	out := &previewData{Fine: true}
 	for _, w := range warnings {
-		out.Warnings = append(out.Warnings, kit.Untrusted(w))
+		out.Warnings = append(out.Warnings, kit.Untrusted(v.Lang.Phrase(w)))
 	}
 
 	refused, err := h.Describer.RefusedSigners(ctx, v.Session.Principal, changes)

@@ -65,10 +65,10 @@ func (h *Handlers) draftPolicy(w http.ResponseWriter, r *kit.Request, change pol
 }
 
 // refusalText tells the user why a document is invalid. It returns "" for any other error.
-func refusalText(err error) kit.Untrusted {
+func refusalText(l kit.Lang, err error) kit.Untrusted {
 	var r *refusal.Error
 	if errors.As(err, &r) {
-		return kit.Untrusted(audit.Text(strings.TrimPrefix(r.Error(), "document: "), 1024))
+		return kit.Untrusted(audit.Text(strings.TrimPrefix(l.Phrase(phrase.OfError(r)), "document: "), 1024))
 	}
 	return ""
 }

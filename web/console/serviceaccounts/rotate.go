@@ -64,7 +64,7 @@ func (h *Handlers) rotate(w http.ResponseWriter, r *kit.Request) error {
 
 	status := http.StatusOK
 	if denial := refusal.As(err); denial != nil {
-		status, d.Problem = http.StatusUnprocessableEntity, kit.Untrusted(r.Lang.Refusal(denial))
+		status, d.Problem = http.StatusUnprocessableEntity, kit.Untrusted(r.Lang.Error(denial))
 	} else if err != nil {
 		return err
 	}

@@ -174,7 +174,7 @@ func (h *Handlers) newServiceAccount(w http.ResponseWriter, r *kit.Request) erro
 		}
 
 		if denial != nil {
-			err = errors.New(denial.Detail)
+			err = denial
 		}
 
 		d.ServiceAccount = newServiceAccountRow(v, m)
@@ -183,7 +183,7 @@ func (h *Handlers) newServiceAccount(w http.ResponseWriter, r *kit.Request) erro
 
 	status := http.StatusOK
 	if err != nil {
-		status, d.Problem, d.Token = http.StatusUnprocessableEntity, kit.Untrusted(err.Error()), ""
+		status, d.Problem, d.Token = http.StatusUnprocessableEntity, kit.Untrusted(v.Lang.Error(err)), ""
 		if d.Roles, err = officers.NewRolesForm(ctx, h.Core, v, roles); err != nil {
 			return err
 		}

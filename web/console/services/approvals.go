@@ -8,6 +8,7 @@ import (
 	"chancery/admin/policy"
 	"chancery/admin/quorum"
 	"chancery/api/rbac"
+	"chancery/internal/phrase"
 )
 
 // Proposer takes requests to the officers.
@@ -69,7 +70,7 @@ type Policies interface {
 
 // PolicyPlanner checks changes of policies as a request for them would be checked, and says whom they affect.
 type PolicyPlanner interface {
-	Plan(ctx context.Context, by admin.Principal, changes []policy.Change) (warnings []string, err error)
+	Plan(ctx context.Context, by admin.Principal, changes []policy.Change) (warnings []phrase.Phrase, err error)
 }
 
 // Enrolments manages the links with which users register their passkeys.

@@ -95,7 +95,7 @@ func (h *Handlers) encrypt(w http.ResponseWriter, r *kit.Request) error {
 	text := strings.ReplaceAll(r.Fields.Get("text"), "\r\n", "\n") // browsers send every line break as CRLF
 	result, err := h.Cipher.Encrypt(ctx, caller(r), key, []byte(text), binding)
 	if refused := refusal.As(err); refused != nil {
-		v.Reject("key", v.Lang.Refusal(refused))
+		v.Reject("key", v.Lang.Error(refused))
 		return h.showEncrypt(w, r, v, key, cipherData{})
 	}
 	if err != nil {
@@ -136,7 +136,7 @@ func (h *Handlers) decrypt(w http.ResponseWriter, r *kit.Request) error {
 		return show()
 	}
 	if refused := refusal.As(err); refused != nil {
-		v.Reject("ciphertext", v.Lang.Refusal(refused))
+		v.Reject("ciphertext", v.Lang.Error(refused))
 		return show()
 	}
 	if err != nil {

@@ -74,7 +74,7 @@ func (h *Handlers) showSign(w http.ResponseWriter, r *kit.Request, status int, v
 	if !listed && !v.Posted && v.MayOn(rbac.SignDocuments, rbac.Resource{Key: chosen}) {
 		_, err := h.Signer.Show(r.Context(), chosen) // any other error leaves the keys that are listed
 		if stopped, ok := errors.AsType[signing.StoppedError](err); ok {
-			d.Stopped = kit.Untrusted(stopped)
+			d.Stopped = kit.Untrusted(r.Lang.Phrase(stopped.Why))
 		}
 	}
 
@@ -128,10 +128,10 @@ func (h *Handlers) sign(w http.ResponseWriter, r *kit.Request) error {
 		if !hasFont && strings.Contains(refused.Detail, "give a font") {
 			return refuse(r.Lang.Text("sign.noFont"))
 		}
-		return refuse(r.Lang.Refusal(refused))
+		return refuse(r.Lang.Error(refused))
 	}
 	if stopped, ok := errors.AsType[signing.StoppedError](err); ok {
-		return refuse(r.Lang.Message(stopped.Error()))
+		return refuse(r.Lang.Phrase(stopped.Why))
 	}
 
 	switch {

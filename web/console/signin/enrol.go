@@ -178,7 +178,7 @@ func (h *Handlers) addPasskey(ctx context.Context, r *kit.Request, e admin.Enrol
 		r.Site.Log.Warn("a passkey was not taken", "id", r.ID, "enrolment", e.ID, "remote", r.Addr(), "err", refused.error)
 		d.Problem = "enrol.refused"
 	case errors.As(err, &denial):
-		d.Problem, d.Detail = "enrol.refused", kit.Untrusted(r.Lang.Refusal(denial))
+		d.Problem, d.Detail = "enrol.refused", kit.Untrusted(r.Lang.Error(denial))
 	case err != nil:
 		return d, err
 	default:
@@ -245,7 +245,7 @@ func (h *Handlers) enrolFinish(w http.ResponseWriter, r *kit.Request) error {
 	_, _, err = h.Enrolments.Finish(ctx, d.Secret, seen)
 	var denial *refusal.Error
 	if errors.As(err, &denial) {
-		d.Problem, d.Detail = "enrol.refused", kit.Untrusted(r.Lang.Refusal(denial))
+		d.Problem, d.Detail = "enrol.refused", kit.Untrusted(r.Lang.Error(denial))
 		return h.showEnrol(w, r, d.status(), d)
 	}
 	if err != nil {

@@ -259,7 +259,7 @@ func (h *Handlers) checkRelease(w http.ResponseWriter, r *kit.Request) error {
 		err := h.Releases.CompareUpload(comparison, signing.Upload{Body: file.Body, Size: -1, Name: file.Name})
 		switch refused := refusal.As(err); {
 		case refused != nil:
-			d.Problem = cmp.Or(d.Problem, kit.Untrusted(r.Lang.Refusal(refused)))
+			d.Problem = cmp.Or(d.Problem, kit.Untrusted(r.Lang.Error(refused)))
 		case err != nil:
 			return err
 		}

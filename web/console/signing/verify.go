@@ -145,7 +145,7 @@ func (h *Handlers) verify(w http.ResponseWriter, r *kit.Request) error {
 	var denial *refusal.Error
 	switch {
 	case errors.As(err, &denial):
-		d.Problem = kit.Untrusted(r.Lang.Refusal(denial))
+		d.Problem = kit.Untrusted(r.Lang.Error(denial))
 	case errors.Is(err, formats.ErrUnsupported):
 		d.Problem = kit.Untrusted(err.Error())
 	case err != nil:

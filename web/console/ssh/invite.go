@@ -90,7 +90,7 @@ func (h *Handlers) invite(w http.ResponseWriter, r *kit.Request) error {
 		if refused.Field == "principals" {
 			field = "names"
 		}
-		return kit.FieldError{Field: field, Text: kit.Untrusted(v.Lang.Refusal(refused))}
+		return kit.FieldError{Field: field, Text: kit.Untrusted(v.Lang.Error(refused))}
 	}
 	if err != nil {
 		return err

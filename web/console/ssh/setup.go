@@ -76,7 +76,7 @@ func (h *Handlers) setup(w http.ResponseWriter, r *kit.Request) error {
 	options := connect.Options{Name: field("name"), Use: sshca.Use, Provisioner: document, Algorithm: field("algorithm")}
 	p, err := h.Connections.Plan(r.Context(), r.Session.Principal.Requester(), options)
 	if refused := refusal.As(err); refused != nil {
-		return reject(setupFieldOf(refused), r.Lang.Refusal(refused))
+		return reject(setupFieldOf(refused), r.Lang.Error(refused))
 	}
 	if err != nil {
 		return err

@@ -57,7 +57,7 @@ func (s *Signing) askForRelease(ctx context.Context, c web.Context, body signapi
 
 func pendingOf(a *admin.Approval) signapi.Pending {
 	p := signapi.Pending{
-		ID: a.ID, State: string(a.State), Expires: a.Asked.Expires, Reason: a.Reason, Obsolete: a.Obsolete,
+		ID: a.ID, State: string(a.State), Expires: a.Asked.Expires, Reason: a.Reason, Obsolete: a.Obsolete.String(),
 		Release: a.Asked.Action == admin.SignRelease,
 	}
 

@@ -157,7 +157,7 @@ func reportRotation(c *cobra.Command, g *approve.Request, name string) {
 
 // printOutlook says what the next versions of a key wait for.
 func printOutlook(w io.Writer, k keys.Key) {
-	if advice := k.BackupAdvice(); advice != "" {
+	if advice := k.BackupAdvice(); !advice.IsZero() {
 		plaintext.Printf(w, "%s.\n", advice)
 	}
 	if due, prepared := k.NextRotation(); !due.IsZero() {
