@@ -110,10 +110,11 @@ test-lane-2: deps-lane-2
 test-area: $(if $(AREA),deps-lane-2,deps-go)
 	@PATH="$(LANE_2_PATH)" go run ./test/tiers area $(AREA)
 
-# Disables SAMPLE security checks (0 for all) of PKGS, one at a time, and lists those that the tests do not notice.
+# Makes SAMPLE small changes (0 for all) of some KINDS to PKGS, one at a time, and lists those that the tests do not notice.
 mutants: SEED := $(shell date +%s)
 mutants: deps-lane-1
-	@PATH="$(LANE_1_PATH)" go run ./test/mutants -seed $(SEED) -sample $(or $(SAMPLE),100) -run '$(RUN)' $(PKGS)
+	@PATH="$(LANE_1_PATH)" go run ./test/mutants -seed $(SEED) -sample $(or $(SAMPLE),100) -kinds '$(KINDS)' -run '$(RUN)' \
+		$(if $(filter-out file,$(origin PKGS)),$(PKGS))
 
 check-style: deps-run
 	@go run ./test/tiers style

@@ -2,22 +2,10 @@ package main
 
 import (
 	"go/ast"
-	"go/parser"
 	"go/token"
-	"go/types"
-	"io/fs"
 	"path"
 	"slices"
-	"strings"
 )
-
-// source is a parsed file of the product.
-type source struct {
-	name   string
-	text   []byte
-	syntax *ast.File
-	lines  *token.File
-}
 
 // check is a condition that leads to a refusal. In "if a || b", a and b are two checks.
 type check struct {
@@ -25,10 +13,7 @@ type check struct {
 	condition ast.Expr
 }
 
-// position returns FILE:LINE:COLUMN.
-func (c check) position() string { return c.file.lines.Position(c.condition.Pos()).String() }
-
-func (c check) text() string { return types.ExprString(c.condition) }
+func (c check) isIn(place string) bool { return mutation{disabledCheck, c.file, c.condition}.isIn(place) }
 
 // alternatives splits a condition at its outermost || operators.
 func (c check) alternatives() []check {
@@ -37,44 +22,6 @@ func (c check) alternatives() []check {
 		return []check{c}
 	}
 	return append(check{c.file, either.X}.alternatives(), check{c.file, either.Y}.alternatives()...)
-}
-
-// parseTrees parses the product's files in some folders. Packages whose name ends in "test" are fixtures.
-func parseTrees(root fs.FS, folders []string) ([]*source, error) {
-	var files []*source
-	positions := token.NewFileSet()
-
-	visit := func(name string, entry fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		isFixture := strings.HasSuffix(name, "test") && entry.Name() != "attest"
-		if entry.IsDir() && (isFixture || entry.Name() == "testdata") {
-			return fs.SkipDir
-		}
-		if path.Ext(name) != ".go" || strings.HasSuffix(name, "_test.go") {
-			return nil
-		}
-
-		text, err := fs.ReadFile(root, name)
-		if err != nil {
-			return err
-		}
-		syntax, err := parser.ParseFile(positions, name, text, parser.SkipObjectResolution)
-		if err != nil {
-			return err
-		}
-
-		files = append(files, &source{name: name, text: text, syntax: syntax, lines: positions.File(syntax.Pos())})
-		return nil
-	}
-
-	for _, folder := range folders {
-		if err := fs.WalkDir(root, folder, visit); err != nil {
-			return nil, err
-		}
-	}
-	return files, nil
 }
 
 // findChecks returns the security checks of some files, in the order of the source.

@@ -1,35 +1,37 @@
-// Command mutants disables security checks, one at a time, and lists those that the tests do not notice. From the repository's root:
+// Command mutants makes small changes to the product, one at a time, and lists those that the tests do not notice. From the
+// repository's root:
 //
-//	mutants [-seed N] [-sample N] [-run PATTERN] [-list] [FOLDER | FILE | FILE:LINE[:COLUMN]]...
+//	mutants [-seed N] [-sample N] [-kinds LIST] [-run PATTERN] [-list] [FOLDER | FILE | FILE:LINE[:COLUMN]]...
 //
-// vocabulary.go says what counts as a security check. A check is tried with the tests of its package, and then with the tests of
-// the packages that contain it, such as ca for ca/revocation. No end-to-end test takes part.
+// mutation.go has the kinds of changes, and vocabulary.go says what counts as a security check. A mutant is tried with the tests of
+// its package, and then with the tests of the packages that contain it, such as ca for ca/revocation. No end-to-end test takes part.
 //
-// General mutation testers change operators everywhere, cannot choose security checks, and run whole test binaries, which take
-// minutes here. This command builds each package's tests once with a switch in every check (mutant schemata), records which tests
-// reach which check, and runs only those.
+// General mutation testers compile each mutant, cannot choose security checks, and run whole test binaries, which take minutes
+// here. This command builds each package's tests once with a switch at every mutation (mutant schemata), records in which tests
+// each mutation would make a difference, and runs only those.
 package main
 
 import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
 	"path"
 	"path/filepath"
-	"runtime"
 	"slices"
-	"strings"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 )
 
 var (
-	seed    = flag.Uint64("seed", 1, "chooses the sample")
-	size    = flag.Int("sample", 100, "the number of checks to disable, or 0 for all")
-	pattern = flag.String("run", "", "use only the tests that match this `pattern`")
-	list    = flag.Bool("list", false, "list the checks, and run nothing")
+	seed     = flag.Uint64("seed", 1, "chooses the sample")
+	size     = flag.Int("sample", 100, "the number of mutants, or 0 for all")
+	kindList = flag.String("kinds", "", "draw only from this `list` of kinds: check, boundary, call, error")
+	pattern  = flag.String("run", "", "use only the tests that match this `pattern`")
+	list     = flag.Bool("list", false, "list the mutants, and run nothing")
 )
 
 // aim is the percentage of mutants that the tests must catch.
@@ -38,16 +40,16 @@ const aim = 90
 type verdict int
 
 const (
-	unreached verdict = iota // no test makes the check refuse
-	unnoticed                // tests make it refuse, but pass without it
+	unreached verdict = iota // in no test does the mutation make a difference
+	unnoticed                // it makes a difference, but the tests pass
 	caught
 )
 
 func (v verdict) String() string { return [...]string{"not reached", "not noticed", "caught"}[v] }
 
-// mutant is the product without one check.
+// mutant is the product with one mutation.
 type mutant struct {
-	check
+	mutation
 	verdict verdict
 	lastPkg string // whose tests were tried last
 }
@@ -61,68 +63,79 @@ func main() {
 }
 
 func run(places []string) error {
+	chosenKinds, err := parseKinds(*kindList)
+	if err != nil {
+		return err
+	}
+	if len(places) == 0 {
+		places = core
+	}
+
 	files, err := parseTrees(os.DirFS("."), trees)
 	if err != nil {
 		return err
 	}
-	checks := findChecks(files)
-	for _, place := range places {
-		if !slices.ContainsFunc(checks, func(c check) bool { return c.isIn(place) }) {
-			return fmt.Errorf("there is no security check in %s", place)
-		}
+	mutations := findMutations(files)
+	candidates, err := choose(mutations, chosenKinds, places)
+	if err != nil {
+		return err
 	}
 
-	mutants := sample(checks, places, *seed, *size)
-	fmt.Printf("== %d of %d security checks, seed %d\n", len(mutants), len(checks), *seed)
+	mutants := sample(candidates, *seed, *size)
+	fmt.Printf("== %d of %d mutants, seed %d\n", len(mutants), len(candidates), *seed)
 	if *list {
 		for _, m := range mutants {
-			fmt.Printf("%s\t%s\n", m.position(), m.text())
+			fmt.Printf("%s\t%s\t%s\n", m.position(), m.kind, m.text())
 		}
 		return nil
 	}
 
-	err = tryAll(checks, mutants)
-	return errors.Join(err, report(mutants))
+	err = tryAll(mutations, mutants)
+	return errors.Join(err, report(os.Stdout, mutants))
 }
 
-// sample draws from the checks in some places, or from all if there are none. The result is in the order of the source.
-func sample(checks []check, places []string, seed uint64, size int) (mutants []*mutant) {
-	drawn := rand.New(rand.NewPCG(seed, 0)).Perm(len(checks))
-	if len(places) > 0 {
-		drawn = slices.DeleteFunc(drawn, func(i int) bool { return !slices.ContainsFunc(places, checks[i].isIn) })
+// choose returns the mutations of some kinds in some places. Each place must have one.
+func choose(mutations []mutation, kinds []kind, places []string) ([]mutation, error) {
+	chosen := slices.DeleteFunc(slices.Clone(mutations), func(m mutation) bool {
+		return !slices.Contains(kinds, m.kind) || !slices.ContainsFunc(places, m.isIn)
+	})
+
+	for _, place := range places {
+		if !slices.ContainsFunc(chosen, func(m mutation) bool { return m.isIn(place) }) {
+			return nil, fmt.Errorf("there is nothing to mutate in %s", place)
+		}
 	}
+	return chosen, nil
+}
+
+// sample draws mutations, each with the same probability. The result is in the order of the source.
+func sample(mutations []mutation, seed uint64, size int) (mutants []*mutant) {
+	drawn := rand.New(rand.NewPCG(seed, 0)).Perm(len(mutations))
 	if size > 0 {
 		drawn = drawn[:min(size, len(drawn))]
 	}
 
 	slices.Sort(drawn)
 	for _, i := range drawn {
-		mutants = append(mutants, &mutant{check: checks[i]})
+		mutants = append(mutants, &mutant{mutation: mutations[i]})
 	}
 	return mutants
 }
 
-// isIn reports whether a check is in or below a folder, in a file, or at a position.
-func (c check) isIn(place string) bool {
-	place = path.Clean(strings.TrimSuffix(place, "/..."))
-	return place == "." || strings.HasPrefix(c.position()+":", place+":") || strings.HasPrefix(c.file.name, place+"/")
-}
-
 // tryAll gives each mutant its verdict. The trees share no mutant, so they run in parallel.
-func tryAll(checks []check, mutants []*mutant) error {
+func tryAll(mutations []mutation, mutants []*mutant) error {
 	dir, err := os.MkdirTemp("", "mutants")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
 
-	overlay, err := writeOverlay(dir, checks)
+	overlay, err := writeOverlay(dir, mutations)
 	if err != nil {
 		return err
 	}
 
 	var group errgroup.Group
-	group.SetLimit(runtime.NumCPU() + 1)
 	failures := make([]error, len(trees))
 	for i, tree := range trees {
 		group.Go(func() error {
@@ -163,39 +176,51 @@ func tryPackage(pkg, dir, overlay string, mutants []*mutant) error {
 	}
 	defer os.RemoveAll(s.dir)
 
-	var count int
+	var group errgroup.Group
+	var count atomic.Int64
 	for _, m := range alive {
-		v, err := s.try(m.check)
-		if err != nil {
+		group.Go(func() error {
+			v, err := s.try(m.mutation)
+			m.verdict = max(m.verdict, v)
+			m.lastPkg = pkg
+			if v == caught {
+				count.Add(1)
+			}
 			return err
-		}
-		m.verdict = max(m.verdict, v)
-		m.lastPkg = pkg
-		if v == caught {
-			count++
-		}
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return err
 	}
 
-	fmt.Printf("== the tests of %s catch %d of %d\n", pkg, count, len(alive))
+	fmt.Printf("== the tests of %s catch %d of %d\n", pkg, count.Load(), len(alive))
 	return nil
 }
 
-// report lists the surviving mutants, and fails if there are too many.
-func report(mutants []*mutant) error {
+// report lists the surviving mutants and the score of each kind, and fails if too many survive.
+func report(w io.Writer, mutants []*mutant) error {
+	drawnOf := map[kind]int{}
+	caughtOf := map[kind]int{}
 	var total, enclosing int
+
 	for _, m := range mutants {
+		drawnOf[m.kind]++
 		if m.verdict != caught {
-			fmt.Printf("%s\t%s\t%s\n", m.position(), m.verdict, m.text())
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", m.position(), m.kind, m.verdict, m.text())
 			continue
 		}
 
+		caughtOf[m.kind]++
 		total++
 		if m.lastPkg != path.Dir(m.file.name) {
 			enclosing++
 		}
 	}
 
-	fmt.Printf("== %d of %d caught, %d of them by the tests of an enclosing package\n", total, len(mutants), enclosing)
+	for _, k := range kinds {
+		fmt.Fprintf(w, "== %s: %d of %d\n", k, caughtOf[k], drawnOf[k])
+	}
+	fmt.Fprintf(w, "== %d of %d caught, %d of them by the tests of an enclosing package\n", total, len(mutants), enclosing)
 	if total*100 < aim*len(mutants) {
 		return fmt.Errorf("the tests catch less than %d%%", aim)
 	}

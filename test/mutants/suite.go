@@ -1,15 +1,21 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"chancery/test/kit/tier"
 	"chancery/test/mutants/probe"
@@ -18,99 +24,155 @@ import (
 // suite is the instrumented test binary of one package.
 type suite struct {
 	pkg   string // the folder of the package
-	dir   string // holds the binary and the files of the probe
+	dir   string // holds the binary
 	trace trace
 
-	passAlone []string // the tests that are known to pass by themselves
+	passing sync.Map // the patterns of the batches that are known to pass without a mutation
 }
 
-// newSuite builds the tests of a package in a new folder, and traces those that match a pattern. They must pass.
+// A trace runs one test at a time, and many tests mostly wait. So a large package is traced in several processes.
+const testsPerTrace = 50
+
+// newSuite builds the tests of a package in a new folder, and traces those that match a pattern.
 func newSuite(pkg, parent, overlay, pattern string) (*suite, error) {
-	dir := filepath.Join(parent, strings.ReplaceAll(pkg, "/", "-"))
-	s := &suite{pkg: pkg, dir: dir}
+	s := &suite{pkg: pkg, dir: filepath.Join(parent, strings.ReplaceAll(pkg, "/", "-"))}
 	build := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", overlay, "-o", s.binary(), "./"+pkg)
 	if out, err := build.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("building the tests of %s: %w\n%s", pkg, err, out)
 	}
 
-	passed, output, err := s.run(probe.TraceFile, "-test.v", "-test.parallel=1", "-test.timeout=60m", "-test.run="+pattern)
+	passed, listed, err := s.run("", "-test.list="+cmp.Or(pattern, "."))
 	if err != nil {
 		return nil, err
 	}
-
-	s.trace = parseTrace(output)
 	if !passed {
-		return nil, fmt.Errorf("the tests of %s fail with all checks enabled:\n%s", pkg, s.trace.output)
+		return nil, fmt.Errorf("listing the tests of %s:\n%s", pkg, listed)
+	}
+
+	tests := slices.Compact(slices.Sorted(slices.Values(testName.FindAllString(listed, -1))))
+	chunks := slices.Collect(slices.Chunk(tests, testsPerTrace))
+	outputs := make([]string, len(chunks))
+	var group errgroup.Group
+	for i, chunk := range chunks {
+		group.Go(func() (err error) {
+			_, outputs[i], err = s.run("", "-test.v", "-test.parallel=1", "-test.timeout=60m", "-test.run="+patternOf(chunk))
+			return err
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return nil, err
+	}
+
+	output := strings.Join(outputs, "\n")
+	s.trace = parseTrace(output)
+	if s.trace.failures != "" {
+		fmt.Printf("== some tests of %s fail without a mutation, and take no part:\n%s", pkg, s.trace.failures)
 	}
 	return s, nil
 }
 
+var testName = regexp.MustCompile(`(?m)^(Test|Fuzz|Example)\w*$`)
+
+func patternOf(tests []string) string { return "^(" + strings.Join(tests, "|") + ")$" }
+
 func (s *suite) binary() string { return filepath.Join(s.dir, "tests") }
 
-// try disables a check, and runs the tests that reach it. A test that hangs has noticed it too.
-func (s *suite) try(c check) (verdict, error) {
-	tests := s.trace.testsOf(c.position())
+// try switches a mutation on, and runs the tests that reach it. A test that hangs has noticed it too.
+func (s *suite) try(m mutation) (verdict, error) {
+	tests := s.trace.testsOf(m.id())
 	if len(tests) == 0 {
 		return unreached, nil
 	}
 
-	for _, test := range tests {
-		passed, _, err := s.runWithout(c.position(), test)
+	// Most mutants fall to the first test, and each process may have to start PostgreSQL. So the batches grow.
+	for size := 1; len(tests) > 0; size *= 5 {
+		batch := tests[:min(size, len(tests))]
+		tests = tests[len(batch):]
+
+		noticed, err := s.notices(batch, m)
 		if err != nil {
 			return unreached, err
 		}
-		if !passed {
-			return caught, s.checkPassesAlone(test)
+		if noticed {
+			return caught, nil
 		}
 	}
 	return unnoticed, nil
 }
 
-// checkPassesAlone makes sure that a test has failed because of a mutant, and not because it needs other tests before it.
-func (s *suite) checkPassesAlone(test string) error {
-	if slices.Contains(s.passAlone, test) {
-		return nil
+// notices reports whether some tests fail with a mutation, and pass without it.
+func (s *suite) notices(tests []string, m mutation) (bool, error) {
+	pattern := patternOf(tests)
+	limit := time.Minute + 3*s.trace.duration(tests)
+	flags := []string{"-test.failfast", "-test.timeout=" + limit.String(), "-test.run=" + pattern}
+
+	passed, _, err := s.run(m.id(), flags...)
+	if err != nil || passed {
+		return false, err
+	}
+	if _, known := s.passing.Load(pattern); known {
+		return true, nil
 	}
 
-	passed, output, err := s.runWithout("no check", test)
-	if err != nil {
-		return err
+	passed, _, err = s.run("no mutation", flags...)
+	if passed {
+		s.passing.Store(pattern, true)
 	}
-	if !passed {
-		return fmt.Errorf("%s of %s fails by itself, with all checks enabled:\n%s", test, s.pkg, output)
-	}
-
-	s.passAlone = append(s.passAlone, test)
-	return nil
+	return passed, err
 }
 
-// runWithout runs one test without the check at a position.
-func (s *suite) runWithout(position, test string) (passed bool, output string, err error) {
-	if err := os.WriteFile(filepath.Join(s.dir, probe.DisabledFile), []byte(position), 0o644); err != nil {
+// sandbox is the script that starts the tests in namespaces of their own. A mutant might connect to an address that it should
+// refuse, signal the wrong process, or fill the memory, and a test that crashes leaves its files and children behind. All of these
+// end with the namespaces. The shell stays as process 1, to reap orphans.
+const sandbox = `
+	set -e
+	PATH=$PATH:/usr/sbin:/sbin ip link set lo up
+	mount -t tmpfs tmpfs ` + scratch + `
+	ulimit -d 6000000
+	"$@"
+	exit`
+
+// scratch holds the temporary files of the tests. PostgreSQL keeps its shared memory there in any case.
+const scratch = "/dev/shm"
+
+// processes limits the test binaries that run at once.
+var processes = make(chan struct{}, 3*runtime.NumCPU())
+
+// run runs the tests with the mutation of an ID, or else traces them.
+func (s *suite) run(id string, flags ...string) (passed bool, output string, err error) {
+	processes <- struct{}{}
+	defer func() { <-processes }()
+
+	// The probe's files lie beside the binary, so each process has a link in a folder of its own.
+	dir, err := os.MkdirTemp(s.dir, "run")
+	if err != nil {
+		return false, "", err
+	}
+	defer os.RemoveAll(dir)
+
+	binary := filepath.Join(dir, "tests")
+	if err := errors.Join(
+		os.Link(s.binary(), binary),
+		os.WriteFile(filepath.Join(dir, probe.MutationFile), []byte(id), 0o644),
+		os.WriteFile(filepath.Join(dir, probe.ScopeFile), []byte(s.pkg+"/"), 0o644),
+	); err != nil {
 		return false, "", err
 	}
 
-	limit := time.Minute + 3*s.trace.took[test]
-	return s.run("output", "-test.failfast", "-test.timeout="+limit.String(), "-test.run=^"+test+"$")
-}
-
-// run runs the binary, with its output in a file beside it.
-func (s *suite) run(outputFile string, flags ...string) (passed bool, output string, err error) {
-	out, err := os.OpenFile(filepath.Join(s.dir, outputFile), os.O_CREATE|os.O_TRUNC|os.O_WRONLY|os.O_APPEND, 0o644)
+	out, err := os.OpenFile(filepath.Join(dir, probe.TraceFile), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
 	if err != nil {
 		return false, "", err
 	}
 	defer out.Close()
 
-	// Without one of its checks, the product might connect to an address that it should refuse. So the tests get only a loopback.
-	isolation := []string{"--net", "sh", "-c", `PATH=$PATH:/usr/sbin:/sbin ip link set lo up && exec "$@"`, "sh", s.binary()}
+	namespaces := []string{"--net", "--ipc", "--pid", "--mount-proc", "--kill-child"}
 	if os.Getuid() != 0 {
-		isolation = append([]string{"--map-current-user", "--keep-caps"}, isolation...)
+		namespaces = append(namespaces, "--map-current-user", "--keep-caps")
 	}
 
-	cmd := exec.Command("unshare", slices.Concat(isolation, flags)...)
+	cmd := exec.Command("unshare", slices.Concat(namespaces, []string{"sh", "-c", sandbox, "sh", binary}, flags)...)
 	cmd.Dir = s.pkg
-	cmd.Env = append(os.Environ(), tier.Variable+"="+string(tier.Full), tier.SQLiteOnly+"=1")
+	cmd.Env = append(os.Environ(), tier.Variable+"="+string(tier.Full), "TMPDIR="+scratch, tier.ClusterFolder+"="+scratch)
 	cmd.Stdout = out
 	cmd.Stderr = out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
@@ -118,7 +180,6 @@ func (s *suite) run(outputFile string, flags ...string) (passed bool, output str
 	if _, exited := errors.AsType[*exec.ExitError](err); err != nil && !exited {
 		return false, "", err
 	}
-	_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // a test that panics leaves its children; usually there are none
 
 	text, err := os.ReadFile(out.Name())
 	return cmd.ProcessState.Success(), string(text), err

@@ -5,8 +5,18 @@ import (
 	"strings"
 )
 
-// trees are the top-level folders whose checks are disabled.
-var trees = []string{"hsmstore", "ca", "audit", "admin", "api/rbac", "acme", "signing", "formats", "kms", "sshca", "enrol"}
+// trees are the top-level folders that can be mutated.
+var trees = []string{"hsmstore", "ca", "dbstore", "audit", "admin", "api/rbac", "acme", "signing", "formats", "kms", "sshca", "enrol"}
+
+// core is where the sample is drawn by default: the trusted core and its database.
+var core = []string{"hsmstore", "ca", "dbstore", "audit", "admin"}
+
+// errorName matches the names of variables, fields and methods that hold or return an error.
+var errorName = regexp.MustCompile(`^err$|Err$`)
+
+// keptCall matches the calls that are never dropped. Logs and failpoints change no result. Without a Lock or an Unlock any test
+// crashes or hangs, which would flatter the score. Without a panic a function may not compile.
+var keptCall = regexp.MustCompile(`(?i:log|logger)(\(\))?\.(Debug|Info|Warn|Error)(Context)?$|Failpoint$|\.R?(Lock|Unlock)$|^panic$`)
 
 // denials are the names of the codes and errors that deny access, or reject a key, certificate or signature. Those for malformed
 // input, invalid configuration, missing items and outages are not among them.

@@ -4,6 +4,7 @@ package pgcluster
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -197,7 +198,8 @@ func prepare(t tb, opts ...string) *Cluster {
 		t.Fatal("PostgreSQL is not installed: make deps-test installs it")
 	}
 
-	dir, err := os.MkdirTemp("/tmp", "chancery-pg-") // short: a socket's path has 107 characters at most
+	// TMPDIR may be closed to the user postgres, or too long: a socket's path has 107 characters at most.
+	dir, err := os.MkdirTemp(cmp.Or(os.Getenv(tier.ClusterFolder), "/tmp"), "chancery-pg-")
 	if err != nil {
 		t.Fatal(err)
 	}

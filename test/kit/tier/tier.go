@@ -41,6 +41,9 @@ const Variable = "CHANCERY_TIER"
 // SQLiteOnly is the environment variable that keeps a package from repeating its tests on PostgreSQL.
 const SQLiteOnly = "CHANCERY_SQLITE_ONLY"
 
+// ClusterFolder is the environment variable that names the folder for PostgreSQL's clusters, if it is not /tmp.
+const ClusterFolder = "CHANCERY_CLUSTER_FOLDER"
+
 // Deferred begins the message of a test that skips itself for a later tier. The name of that tier follows.
 const Deferred = "deferred to the tier "
 
