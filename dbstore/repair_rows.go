@@ -108,8 +108,12 @@ func (r Restorable) restore(ctx context.Context, t *Tx, backup *DB, backupKey *d
 			return nil
 		}
 		if r.Belongs != nil {
-			if belongs, err := r.Belongs(ctx, db, row); !belongs {
+			belongs, err := r.Belongs(ctx, db, row)
+			if err != nil {
 				return err
+			}
+			if !belongs {
+				return nil
 			}
 		}
 
