@@ -1,0 +1,104 @@
+package quorum_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"chancery/admin/quorum"
+	"chancery/api/rbac"
+	"chancery/test/kit/expect"
+)
+
+// votersList returns a user list of n voters, officer-0 and so on, of whom two must approve.
+func votersList(n int) quorum.UserList {
+	list := newUserList()
+	list.Officers = nil
+	for i := range n {
+		list.Officers = append(list.Officers, user(fmt.Sprint("officer-", i), rbac.CryptoOfficer))
+	}
+	return list
+}
+
+func TestEachGroupNeedsItsWholeQuorum(t *testing.T) {
+	list := newUserList()
+	list.Officers = append(list.Officers, user("dan", rbac.CryptoOfficer), user("fay", rbac.CryptoOfficer))
+	list.Groups = []quorum.Group{
+		{Name: "security", Quorum: 2, Members: []string{"ada", "bob", "cy"}},
+		{Name: "legal", Quorum: 1, Members: []string{"dan", "fay"}},
+	}
+
+	for voters, enough := range map[string]bool{
+		"ada bob dan":    true,
+		"ada bob cy fay": true,
+		"ada dan":        false,
+		"ada dan fay":    false,
+		"dan fay":        false,
+		"ada bob cy":     false,
+	} {
+		approval := approve(list, proposalFor(list), strings.Fields(voters)...)
+		_, _, err := approval.Check(ledger, list.Digest(), now)
+		if (err == nil) != enough {
+			t.Errorf("Check of the votes of %s = %v, want accepted: %t", voters, err, enough)
+		}
+	}
+}
+
+func TestUserListIsValidUpToEachLimit(t *testing.T) {
+	for _, c := range []struct {
+		name  string
+		limit int
+		list  func(n int) quorum.UserList
+	}{
+		{"officers", quorum.MaxOfficers, votersList},
+		{"the quorum", quorum.MaxQuorum, func(n int) quorum.UserList {
+			list := votersList(quorum.MaxQuorum + 1)
+			list.Quorum = n
+			return list
+		}},
+		{"the quorum of three voters", 3, func(n int) quorum.UserList {
+			list := votersList(3)
+			list.Quorum = n
+			return list
+		}},
+		{"the votes by CLI keys", 2, func(n int) quorum.UserList {
+			list := votersList(2)
+			list.CLI = n
+			return list
+		}},
+		{"the quorum of a group of two", 2, func(n int) quorum.UserList {
+			list := votersList(3)
+			list.Groups = []quorum.Group{{Name: "security", Quorum: n, Members: []string{"officer-0", "officer-1"}}}
+			return list
+		}},
+		{"groups", 16, func(n int) quorum.UserList {
+			list := votersList(2)
+			for i := range n {
+				list.Groups = append(list.Groups, quorum.Group{Name: fmt.Sprint("group-", i), Quorum: 1, Members: []string{"officer-0"}})
+			}
+			return list
+		}},
+		{"origins", 4, func(n int) quorum.UserList {
+			list := votersList(2)
+			list.Origins = nil
+			for i := range n {
+				list.Origins = append(list.Origins, fmt.Sprintf("https://node%d.ca.example", i))
+			}
+			return list
+		}},
+		{"passkeys", 8, func(n int) quorum.UserList {
+			list := votersList(2)
+			list.Officers[0].Passkeys = nil
+			for i := range n {
+				name := fmt.Sprint("passkey-", i)
+				list.Officers[0].Passkeys = append(list.Officers[0].Passkeys, quorum.Passkey{ID: []byte(name), SPKI: spkiOf(name)})
+			}
+			return list
+		}},
+	} {
+		expect.ErrorIs(t, fmt.Sprintf("Check with %s at %d", c.name, c.limit), c.list(c.limit).Check(), nil)
+		if c.list(c.limit+1).Check() == nil {
+			t.Errorf("Check with %s at %d = nil, want an error", c.name, c.limit+1)
+		}
+	}
+}
