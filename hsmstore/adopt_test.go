@@ -147,11 +147,11 @@ func TestAdopt(t *testing.T) {
 		t.Fatal(err)
 	}
 	serial := newSerial()
-	if err := once(ctx, c.Key(t, "vault-ca"),
+	if err := signAndCommit(ctx, c.Key(t, "vault-ca"),
 		hsmstore.SignRequest{Op: audit.OpCertificate, Message: tbs(t, "Vault CA", serial), Serial: serial.Bytes()}); err != nil {
 		t.Error(err)
 	}
-	if err := once(ctx, c.Key(t, "vault-ca"), hsmstore.SignRequest{
+	if err := signAndCommit(ctx, c.Key(t, "vault-ca"), hsmstore.SignRequest{
 		Op: audit.OpCertificate, Message: tbs(t, "Issuing CA", serial), Serial: serial.Bytes(),
 	}); !errors.Is(err, hsmstore.ErrRefused) {
 		t.Errorf("another issuer's name: %v", err)
@@ -278,7 +278,7 @@ func TestDatabaseCannotChangeAdoptedKey(t *testing.T) {
 	defer stop()
 
 	k := c.Key(t, "theirs")
-	if err := once(t.Context(), k, issue(t, k)); !errors.Is(err, hsmstore.ErrUnavailable) {
+	if err := signAndCommit(t.Context(), k, issue(t, k)); !errors.Is(err, hsmstore.ErrUnavailable) {
 		t.Errorf("a certificate from an adopted document key: %v", err)
 	}
 	if !strings.Contains(c.Log.String(), "another purpose or subject") {
@@ -325,7 +325,7 @@ func TestAttack_HSM_06_RelabelledByTheDatabase(t *testing.T) {
 		must(err)
 
 		k := c.Key(t, "docs")
-		noHSMSigns(t, "a certificate by a document key "+what, once(t.Context(), k, issue(t, k)))
+		noHSMSigns(t, "a certificate by a document key "+what, signAndCommit(t.Context(), k, issue(t, k)))
 		stop()
 	}
 }

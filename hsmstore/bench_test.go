@@ -401,7 +401,7 @@ func BenchmarkDoor(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			c := newCluster(b)
 			k := c.Key(b, name)
-			parallel(b, c, 24, func(ctx context.Context) error { return once(ctx, k, r) })
+			parallel(b, c, 24, func(ctx context.Context) error { return signAndCommit(ctx, k, r) })
 		})
 	}
 }

@@ -56,7 +56,7 @@ func TestWorkerNoticesForkThatHasGrown(t *testing.T) {
 	expect.Error(t, "the checkpoint of another tree", err, "the audit log has forked")
 }
 
-// The proof for a member that was away for long needs a tile from the archive. Without that, only its own line is missing.
+// The proof for an HSM that was unavailable for long needs a tile from the archive. Without the tile, only its own signature is missing.
 func TestHSMThatWasAwayWaitsForItsTile(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
@@ -66,14 +66,14 @@ func TestHSMThatWasAwayWaitsForItsTile(t *testing.T) {
 		c.DB.TilesErr = err
 	}
 
-	c.lines(t, "checkpoint-m1", "checkpoint-m2")
+	expect.Equal(t, "the signers at first", c.signNextCheckpoint(t), []string{"checkpoint-m1", "checkpoint-m2"})
 	must(c.Store.Membership.Drain(t.Context(), "m2", "test", false))
 	c.grow(t, audit.TileWidth)
-	c.lines(t, "checkpoint-m1")
+	expect.Equal(t, "the signers while m2 is drained", c.signNextCheckpoint(t), []string{"checkpoint-m1"})
 	must(c.Store.Membership.Admit(t.Context(), "m2", "back"))
 
 	setTilesErr(audit.ErrTampered)
-	c.lines(t, "checkpoint-m1")
+	expect.Equal(t, "the signers without the tile", c.signNextCheckpoint(t), []string{"checkpoint-m1"})
 	setTilesErr(nil)
-	c.lines(t, "checkpoint-m1", "checkpoint-m2")
+	expect.Equal(t, "the signers with the tile", c.signNextCheckpoint(t), []string{"checkpoint-m1", "checkpoint-m2"})
 }

@@ -135,7 +135,7 @@ func TestBulkLeavesPlaces(t *testing.T) {
 			k, req := f.Key(t, "issuing"), issue(t, nil)
 			req.Class = c
 			wg.Go(func() {
-				if err := once(context.Background(), k, req); err != nil {
+				if err := signAndCommit(context.Background(), k, req); err != nil {
 					t.Error(err)
 				}
 			})
@@ -171,7 +171,7 @@ func classes(b *testing.B, network bool) {
 		f.slow()
 	}
 
-	must(onceAs(f.cluster, "issuing", hsmstore.ClassAPI)) // remembers
+	must(signInClass(f.cluster, "issuing", hsmstore.ClassAPI)) // remembers
 	for b.Loop() {
 		f.p99(b, "idle")
 		end, wg := make(chan struct{}), sync.WaitGroup{}
@@ -187,7 +187,7 @@ func classes(b *testing.B, network bool) {
 					default:
 					}
 
-					if err := onceAs(f.cluster, "document", hsmstore.ClassBulk); err != nil {
+					if err := signInClass(f.cluster, "document", hsmstore.ClassBulk); err != nil {
 						b.Error(err)
 						return
 					}
@@ -203,7 +203,7 @@ func classes(b *testing.B, network bool) {
 	}
 }
 
-func onceAs(c *cluster, key string, class hsmstore.Class) error {
+func signInClass(c *cluster, key string, class hsmstore.Class) error {
 	k, err := c.Store.Key(key)
 	if err != nil {
 		return err
@@ -250,7 +250,7 @@ func (f *faulty) p99(b *testing.B, when string) {
 		var took []time.Duration
 		for began := time.Now(); time.Since(began) < 1500*time.Millisecond; time.Sleep(time.Millisecond) {
 			at := time.Now()
-			if err := onceAs(f.cluster, "issuing", class); err != nil {
+			if err := signInClass(f.cluster, "issuing", class); err != nil {
 				b.Fatal(err)
 			}
 			took = append(took, time.Since(at))

@@ -119,8 +119,8 @@ func issue(t testing.TB, k *hsmstore.Key) hsmstore.SignRequest {
 	return hsmstore.SignRequest{Op: audit.OpCertificate, Message: tbs(t, "Issuing CA", serial), Serial: serial.Bytes(), Requester: "test"}
 }
 
-// once takes one certificate through the whole signing path.
-func once(ctx context.Context, k *hsmstore.Key, req hsmstore.SignRequest) error {
+// signAndCommit takes one request through the whole signing path.
+func signAndCommit(ctx context.Context, k *hsmstore.Key, req hsmstore.SignRequest) error {
 	op, err := k.Begin(ctx, req)
 	if err != nil {
 		return err

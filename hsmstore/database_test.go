@@ -57,7 +57,7 @@ func TestOnDatabase(t *testing.T) {
 	}
 	k, err := s.Key("issuing")
 	must(err)
-	if err := once(ctx, k, issue(t, k)); err != nil {
+	if err := signAndCommit(ctx, k, issue(t, k)); err != nil {
 		t.Fatal(err)
 	}
 	// The process dies between intent and signature.
@@ -83,7 +83,7 @@ func TestOnDatabase(t *testing.T) {
 	if k, err = s.Key("issuing"); err != nil {
 		t.Fatal(err)
 	}
-	if err := once(ctx, k, issue(t, k)); err != nil {
+	if err := signAndCommit(ctx, k, issue(t, k)); err != nil {
 		t.Error(err)
 	}
 	if hsms, err := db.Cluster().HSMs(ctx); err != nil || len(hsms) != 1 || hsms[0].Serial != s.HSMs()[0].Serial {

@@ -208,7 +208,7 @@ func TestReadsOnce(t *testing.T) {
 			}
 
 			t.Logf("usable after %v", time.Since(began))
-			if err := once(t.Context(), k, hsmstore.SignRequest{Op: audit.OpCMS, Message: attributes(oidData, 32)}); err != nil {
+			if err := signAndCommit(t.Context(), k, hsmstore.SignRequest{Op: audit.OpCMS, Message: attributes(oidData, 32)}); err != nil {
 				t.Error(err)
 			}
 			if n := strings.Count(f.Log.String(), "key cannot be used on this HSM"); n > 0 {
@@ -244,7 +244,7 @@ func TestJoinNative(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := once(t.Context(), k, hsmstore.SignRequest{Op: audit.OpCMS, Message: attributes(oidData, 32)}); err != nil {
+	if err := signAndCommit(t.Context(), k, hsmstore.SignRequest{Op: audit.OpCMS, Message: attributes(oidData, 32)}); err != nil {
 		t.Error(err)
 	}
 }

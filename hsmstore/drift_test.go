@@ -267,12 +267,12 @@ func TestCallersWhoGoAway(t *testing.T) {
 		_, _ = c.Store.Drift.Verify(ctx)
 		_, _ = c.Store.Lifecycle.Attributes(ctx, "ocsp")
 		cancel()
-		if err := once(t.Context(), k, issue(t, k)); !errors.Is(err, hsmstore.ErrUnavailable) {
+		if err := signAndCommit(t.Context(), k, issue(t, k)); !errors.Is(err, hsmstore.ErrUnavailable) {
 			t.Fatalf("signing with a key of unknown origin, after a check that was cut short: got %v, want ErrUnavailable", err)
 		}
 	}
 
-	if err := once(t.Context(), c.Key(t, "document"),
+	if err := signAndCommit(t.Context(), c.Key(t, "document"),
 		hsmstore.SignRequest{Op: audit.OpCMS, Message: attributes(oidData, 32), Requester: "test"}); err != nil {
 		t.Error(err)
 	}

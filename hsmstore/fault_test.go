@@ -73,7 +73,7 @@ func (c *cluster) load(t *testing.T, n int) (stop func() (done, failed int64, wo
 		wg.Go(func() {
 			for !end.Load() {
 				began := time.Now()
-				if err := once(context.Background(), k, req); err != nil {
+				if err := signAndCommit(context.Background(), k, req); err != nil {
 					t.Error("caller error:", err)
 					failed.Add(1)
 				} else {
@@ -235,7 +235,7 @@ func TestWrongPIN(t *testing.T) {
 		t.Errorf("%+v after %d questions for the PIN", st, asked)
 	}
 
-	if err := once(t.Context(), c.Key(t, "issuing"), issue(t, nil)); err != nil {
+	if err := signAndCommit(t.Context(), c.Key(t, "issuing"), issue(t, nil)); err != nil {
 		t.Errorf("the other member: %v", err)
 	}
 	if strings.Contains(c.Log.String(), "wrong-pin-canary") {
@@ -363,7 +363,7 @@ func TestAttack_HSM_19_QueueIsBounded(t *testing.T) {
 		}
 	}
 
-	if err := once(t.Context(), k, issue(t, k)); err != nil {
+	if err := signAndCommit(t.Context(), k, issue(t, k)); err != nil {
 		t.Errorf("after the others closed: %v", err)
 	}
 }
@@ -403,7 +403,7 @@ func TestAttack_HSM_19_TenThousandCallers(t *testing.T) {
 	var wg sync.WaitGroup
 	for range 10_000 {
 		wg.Go(func() {
-			switch err := once(t.Context(), k, req); {
+			switch err := signAndCommit(t.Context(), k, req); {
 			case err == nil:
 				done.Add(1)
 			case errors.Is(err, hsmstore.ErrBusy):

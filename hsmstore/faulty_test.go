@@ -94,7 +94,7 @@ func (c *cluster) loading(t *testing.T, callers int) *loading {
 		l.wg.Go(func() {
 			for !l.end.Load() {
 				began := time.Now()
-				if err := once(context.Background(), k, req); err != nil {
+				if err := signAndCommit(context.Background(), k, req); err != nil {
 					l.failed.Add(1)
 					t.Error("caller error:", err)
 					return
@@ -509,7 +509,7 @@ func TestAllDownAndBack(t *testing.T) {
 
 	f.ctl["m1"].SetAbsent(false)
 	t.Logf("back after %v", f.await(t, "m1", isUp))
-	if err := once(t.Context(), k, issue(t, k)); err != nil || !f.Store.Ready() {
+	if err := signAndCommit(t.Context(), k, issue(t, k)); err != nil || !f.Store.Ready() {
 		t.Errorf("with one member back: %v", err)
 	}
 	f.settled(t)

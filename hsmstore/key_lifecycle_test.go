@@ -459,7 +459,7 @@ func TestAttack_HSM_15_BrokenRandomSource(t *testing.T) {
 				}
 
 				st := f.status("m2")
-				err = once(t.Context(), f.Key(t, "issuing"), issue(t, f.Key(t, "issuing")))
+				err = signAndCommit(t.Context(), f.Key(t, "issuing"), issue(t, f.Key(t, "issuing")))
 				stop()
 				if err != nil {
 					t.Errorf("the other member does not sign: %v", err)

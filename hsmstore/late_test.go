@@ -60,7 +60,7 @@ func TestAllHSMsSlow(t *testing.T) {
 	for _, ctl := range f.ctl {
 		ctl.SetLatency(500 * time.Millisecond) // twice for a signature
 	}
-	if err := once(t.Context(), f.Key(t, "issuing"), issue(t, nil)); err != nil {
+	if err := signAndCommit(t.Context(), f.Key(t, "issuing"), issue(t, nil)); err != nil {
 		t.Error(err)
 	}
 }

@@ -79,7 +79,7 @@ func TestAddHSMUnderLoad(t *testing.T) {
 		}
 	}
 
-	if err := once(t.Context(), c.Key(t, "issuing"), issue(t, nil)); err != nil {
+	if err := signAndCommit(t.Context(), c.Key(t, "issuing"), issue(t, nil)); err != nil {
 		t.Errorf("the new member alone: %v", err)
 	}
 	if err := c.Store.Membership.Drain(t.Context(), "m3", "test", false); !errors.Is(err, hsmstore.ErrStanding) {

@@ -185,7 +185,7 @@ func TestAttack_HSM_14_NativeBirth(t *testing.T) {
 	for range 50 {
 		serial := newSerial()
 		req := hsmstore.SignRequest{Op: audit.OpCertificate, Message: tbs(t, "Native CA", serial), Serial: serial.Bytes()}
-		if err := once(t.Context(), k, req); err != nil {
+		if err := signAndCommit(t.Context(), k, req); err != nil {
 			t.Fatal(err)
 		}
 	}

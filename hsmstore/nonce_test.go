@@ -224,7 +224,7 @@ func TestAttack_CA_26_NonceReuse(t *testing.T) {
 
 	must(waiting.Close())
 	must(ready.Close())
-	if err := once(t.Context(), f.Key(t, "issuing"), issue(t, nil)); err != nil {
+	if err := signAndCommit(t.Context(), f.Key(t, "issuing"), issue(t, nil)); err != nil {
 		t.Errorf("another key: %v", err)
 	}
 }
@@ -297,8 +297,8 @@ func nonceInDatabase(t *testing.T, url string, together bool) {
 	one, two := known.repeat(t, ctl)
 	k, err := a.store.Key("known")
 	must(err)
-	must(once(ctx, k, one))
-	must(once(ctx, k, one)) // the same message again is no harm
+	must(signAndCommit(ctx, k, one))
+	must(signAndCommit(ctx, k, one)) // the same message again is no harm
 	b, again := a, "n1"
 	if together {
 		again = "n2"

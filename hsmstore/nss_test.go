@@ -109,7 +109,7 @@ func TestSecondVendor(t *testing.T) {
 	} {
 		k := c.Key(t, name)
 		req.Requester = "test"
-		if err := once(t.Context(), k, req); err != nil {
+		if err := signAndCommit(t.Context(), k, req); err != nil {
 			t.Errorf("key %s in NSS alone: %v", name, err)
 		}
 		hooks := hsmstore.ForTest(c.Store)

@@ -110,7 +110,7 @@ func TestOfflineHSM(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.await(t, "vault", func(s hsmstore.HSMStatus) bool { return s.State == hsmstore.Up && s.Pid != pid })
-		if err := once(t.Context(), k, issue(t, k)); err != nil {
+		if err := signAndCommit(t.Context(), k, issue(t, k)); err != nil {
 			t.Error(err)
 		}
 	})
@@ -119,7 +119,7 @@ func TestOfflineHSM(t *testing.T) {
 		if err := c.Store.Custody.Deactivate(t.Context(), "vault", "test"); err != nil {
 			t.Fatal(err)
 		}
-		if err := once(t.Context(), k, issue(t, k)); !asleep(err) {
+		if err := signAndCommit(t.Context(), k, issue(t, k)); !asleep(err) {
 			t.Errorf("ATTACK WORKED: after its end: %v", err)
 		}
 		if !c.Store.Ready() {
@@ -131,7 +131,7 @@ func TestOfflineHSM(t *testing.T) {
 		c.quorum = 3
 		c.activate(t, await.Scaled(2*time.Second))
 		c.await(t, "vault", func(s hsmstore.HSMStatus) bool { return s.State == hsmstore.Inactive })
-		if err := once(t.Context(), k, issue(t, k)); !asleep(err) {
+		if err := signAndCommit(t.Context(), k, issue(t, k)); !asleep(err) {
 			t.Errorf("ATTACK WORKED: after its time: %v", err)
 		}
 	})

@@ -130,7 +130,7 @@ func TestClientsWaitInFrontOfALedgerThatIsBehind(t *testing.T) {
 	var wg sync.WaitGroup
 	for range backlog {
 		wg.Go(func() {
-			if err := once(t.Context(), k, issue(t, k)); err != nil {
+			if err := signAndCommit(t.Context(), k, issue(t, k)); err != nil {
 				t.Errorf("a request that has waited: %v", err)
 			}
 		})

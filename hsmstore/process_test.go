@@ -104,7 +104,7 @@ func TestAttack_HSM_02_SecretsOfWorker(t *testing.T) {
 	must(syscall.Kill(pid, syscall.SIGINT))
 	must(syscall.Kill(pid, syscall.SIGTERM))
 	time.Sleep(50 * time.Millisecond)
-	if err := once(t.Context(), c.Key(t, "issuing"), issue(t, nil)); err != nil || c.status("m1").Starts != 1 {
+	if err := signAndCommit(t.Context(), c.Key(t, "issuing"), issue(t, nil)); err != nil || c.status("m1").Starts != 1 {
 		t.Errorf("after SIGINT: %v, %d starts", err, c.status("m1").Starts)
 	}
 }

@@ -112,7 +112,7 @@ func TestVendorQuorum(t *testing.T) {
 				ctl.PresentCards(quorumCards - 1)
 
 				for range 20 { // one card short for a while: nothing happens, and others sign
-					if err := once(t.Context(), issuing, issue(t, issuing)); err != nil {
+					if err := signAndCommit(t.Context(), issuing, issue(t, issuing)); err != nil {
 						t.Error(err)
 					}
 					time.Sleep(10 * time.Millisecond)

@@ -52,11 +52,11 @@ func TestInvalidRequestsGetNoIntent(t *testing.T) {
 		"document":        {"code", code, func(r *request) { r.Op = audit.OpCMS }, "cannot perform operation cms"},
 	} {
 		k := c.Key(t, tc.key)
-		expect.Outcome(t, name+", unchanged", once(t.Context(), k, tc.request), "")
+		expect.Outcome(t, name+", unchanged", signAndCommit(t.Context(), k, tc.request), "")
 
 		size := c.DB.Size()
 		tc.change(&tc.request)
-		expect.Error(t, name, once(t.Context(), k, tc.request), tc.reason)
+		expect.Error(t, name, signAndCommit(t.Context(), k, tc.request), tc.reason)
 		expect.Equal(t, name+": the size of the audit log", c.DB.Size(), size)
 	}
 
@@ -68,7 +68,7 @@ func TestInvalidRequestsGetNoIntent(t *testing.T) {
 	expect.Error(t, "a key proof as a checkpoint", err, "is not a checkpoint")
 
 	must(c.Store.Lifecycle.Disable(t.Context(), "issuing", "test"))
-	expect.ErrorIs(t, "a disabled key", once(t.Context(), issuing, certificate), hsmstore.ErrKeyStopped)
+	expect.ErrorIs(t, "a disabled key", signAndCommit(t.Context(), issuing, certificate), hsmstore.ErrKeyStopped)
 }
 
 func TestBatchListsEveryUse(t *testing.T) {
@@ -166,8 +166,8 @@ func TestOperatorSignsNoCertificatesBehindASigner(t *testing.T) {
 	k := c.Key(t, "issuing")
 
 	list := hsmstore.SignRequest{Op: audit.OpCRL, Message: crl(t, "Issuing CA"), CRL: &audit.CRLScope{Number: 1}}
-	expect.Outcome(t, "a CRL", once(t.Context(), k, list), "")
-	expect.Error(t, "a certificate", once(t.Context(), k, issue(t, k)), "only while it creates the CA")
+	expect.Outcome(t, "a CRL", signAndCommit(t.Context(), k, list), "")
+	expect.Error(t, "a certificate", signAndCommit(t.Context(), k, issue(t, k)), "only while it creates the CA")
 }
 
 func TestGenesisRefusesUnlistedActsAndExistingKeys(t *testing.T) {

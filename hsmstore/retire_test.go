@@ -30,11 +30,11 @@ func TestRetire(t *testing.T) {
 		t.Fatalf("retired without a grant: %v", err)
 	}
 
-	must(once(t.Context(), key, issue(t, nil)))
+	must(signAndCommit(t.Context(), key, issue(t, nil)))
 	signed := false
 	must(c.Store.Retire(t.Context(), granting(quorum.RetireAct()), "elsewhere", func(context.Context) error { signed = true; return nil }))
 	size := c.DB.Size()
-	if err := once(t.Context(), key, issue(t, nil)); !errors.Is(err, hsmstore.ErrUnavailable) || !signed {
+	if err := signAndCommit(t.Context(), key, issue(t, nil)); !errors.Is(err, hsmstore.ErrUnavailable) || !signed {
 		t.Errorf("a retired cluster signs: %v", err)
 	}
 
@@ -62,7 +62,7 @@ func TestRetire(t *testing.T) {
 	old := c.Store
 	stop, err := c.Open(context.Background())
 	if err == nil {
-		err = once(t.Context(), c.Key(t, "issuing"), issue(t, nil))
+		err = signAndCommit(t.Context(), c.Key(t, "issuing"), issue(t, nil))
 		stop()
 	}
 	expect.ErrorIs(t, "signing after the database has forgotten the retirement", err, hsmstore.ErrUnavailable)

@@ -226,7 +226,7 @@ func generateWithShares(t *testing.T, c *cluster, keys []*admin.OfficerKey) {
 		t.Fatal(err)
 	}
 
-	if err := once(t.Context(), c.Key(t, "issuing"), issue(t, nil)); err != nil {
+	if err := signAndCommit(t.Context(), c.Key(t, "issuing"), issue(t, nil)); err != nil {
 		t.Error(err)
 	}
 }

@@ -58,7 +58,7 @@ func (c *onCard) generate(t *testing.T) error {
 func (c *onCard) issue(t *testing.T) error {
 	t.Helper()
 	k := c.Key(t, "issuing")
-	return once(t.Context(), k, issue(t, k))
+	return signAndCommit(t.Context(), k, issue(t, k))
 }
 
 // stepNamed returns the last step of that name.

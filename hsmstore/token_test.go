@@ -364,7 +364,7 @@ func TestWeakKeysAreRefused(t *testing.T) {
 
 	req := hsmstore.SignRequest{Op: audit.OpOCSP, Message: responseData(t, ocsp.Good)}
 	for i, r := range recs {
-		err := once(t.Context(), c.Key(t, r.Name), req)
+		err := signAndCommit(t.Context(), c.Key(t, r.Name), req)
 		if good := i == len(recs)-1; good && err != nil || !good && !errors.Is(err, hsmstore.ErrUnavailable) {
 			t.Errorf("key %d: %v", i, err)
 		}
@@ -433,7 +433,7 @@ func TestResumeGenesis(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if err := once(t.Context(), c.Key(t, "issuing"), issue(t, nil)); err != nil {
+	if err := signAndCommit(t.Context(), c.Key(t, "issuing"), issue(t, nil)); err != nil {
 		t.Error(err)
 	}
 	if _, err := c.Store.CheckpointSigner().SignCheckpoint(t.Context(), checkpoint(c.Ledger.Origin(), 3, 1)); err != nil {

@@ -130,7 +130,7 @@ func (w *whole) operations(b *testing.B, key string, callers int) {
 		wg.Go(func() {
 			for n.Add(1) <= int64(b.N) {
 				at := time.Now()
-				if err := once(context.Background(), k, req); err != nil {
+				if err := signAndCommit(context.Background(), k, req); err != nil {
 					b.Error(err)
 					return
 				}
@@ -213,7 +213,7 @@ func BenchmarkWhole(b *testing.B) {
 				for range 128 { // the sessions grow
 					wg.Go(func() {
 						for began := time.Now(); time.Since(began) < 2*time.Second; {
-							must(once(context.Background(), k,
+							must(signAndCommit(context.Background(), k,
 								hsmstore.SignRequest{Op: audit.OpCMS, Message: attributes(oidData, 32), Requester: "bench"}))
 						}
 					})

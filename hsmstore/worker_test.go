@@ -208,7 +208,7 @@ func TestCheckpointsGrow(t *testing.T) {
 		sign(checkpoint(origin, 10, 1), true)
 	}
 
-	if err := once(t.Context(), c.Key(t, "issuing"), issue(t, nil)); err != nil {
+	if err := signAndCommit(t.Context(), c.Key(t, "issuing"), issue(t, nil)); err != nil {
 		t.Fatal(err)
 	}
 

@@ -11,8 +11,8 @@ import (
 	"chancery/test/kit/expect"
 )
 
-// adding returns the change of a roster that adds a new officer.
-func adding(t *testing.T, name string) func(*quorum.UserList) {
+// addOfficer returns the change of a user list that adds a new officer.
+func addOfficer(t *testing.T, name string) func(*quorum.UserList) {
 	t.Helper()
 
 	key, err := admin.NewOfficerKey(name)
@@ -23,8 +23,8 @@ func adding(t *testing.T, name string) func(*quorum.UserList) {
 	return func(r *quorum.UserList) { r.Officers = append(r.Officers, officer) }
 }
 
-// merged returns an approved change as it comes into force after people were added.
-func merged(t *testing.T, approved quorum.UserListChange, inForce quorum.UserList) quorum.UserListChange {
+// mergeInto returns an approved change as it comes into force after users were added.
+func mergeInto(t *testing.T, approved quorum.UserListChange, inForce quorum.UserList) quorum.UserListChange {
 	t.Helper()
 
 	userList, err := quorum.Merge(approved.SignedApproval.UserList, approved.UserList, inForce)
@@ -32,80 +32,81 @@ func merged(t *testing.T, approved quorum.UserListChange, inForce quorum.UserLis
 	return quorum.UserListChange{UserList: userList, SignedApproval: approved.SignedApproval}
 }
 
-func TestSignerKeepsRequestsWhilePeopleAreOnlyAdded(t *testing.T) {
+func TestSignerKeepsRequestsWhileUsersAreOnlyAdded(t *testing.T) {
 	first := officertest.New(t)
-	addsDan, withDan := first.Succeed(t, 1, adding(t, "dan"))
-	addsFay, _ := first.Succeed(t, 2, adding(t, "fay"))
+	addsDan, withDan := first.Succeed(t, 1, addOfficer(t, "dan"))
+	addsFay, _ := first.Succeed(t, 2, addOfficer(t, "fay"))
 	removesDan, withoutDan := withDan.Succeed(t, 3, officertest.Without("dan"))
 	byFirst := []quorum.Resolution{adopts(t, first, 4, "by-first")}
 
 	chain := func(changes ...quorum.UserListChange) protocol.Delivery {
 		return protocol.Delivery{UserListChain: protocol.NewUserListChain(first.Ledger, first.UserList.Digest(), changes)}
 	}
-	knowing := func(t *testing.T, changes ...quorum.UserListChange) node {
+	signerFoundedWith := func(t *testing.T, changes ...quorum.UserListChange) node {
 		n := newNode(t)
 		check(t, n.found(chain(changes...)))
 		return n
 	}
 
 	t.Run("a resolution of the earlier officers counts", func(t *testing.T) {
-		n := knowing(t, addsDan)
+		n := signerFoundedWith(t, addsDan)
 		d := chain(addsDan)
 		d.Resolutions = byFirst
-		check(t, n.receive(d))
+		check(t, Deliver(n.folder, d, false))
 		expect.Equal(t, "whether the key is adopted", n.hasAdopted("by-first"), true)
 	})
 
-	t.Run("it does not after a removal, although their roster is the same again", func(t *testing.T) {
-		n := knowing(t, addsDan, removesDan)
+	t.Run("it does not after a removal, although their user list is the same again", func(t *testing.T) {
+		n := signerFoundedWith(t, addsDan, removesDan)
 		d := chain(addsDan, removesDan)
 		d.Resolutions = byFirst
-		check(t, n.receive(d))
+		check(t, Deliver(n.folder, d, false))
 		expect.Equal(t, "whether the key is adopted", n.hasAdopted("by-first"), false)
 	})
 
 	t.Run("a second addition is merged with the first", func(t *testing.T) {
-		both := merged(t, addsFay, withDan.UserList)
-		for _, n := range []node{knowing(t), knowing(t, addsDan)} {
-			check(t, n.receive(chain(addsDan, both)))
+		both := mergeInto(t, addsFay, withDan.UserList)
+		for _, n := range []node{signerFoundedWith(t), signerFoundedWith(t, addsDan)} {
+			check(t, Deliver(n.folder, chain(addsDan, both), false))
 
 			a, err := Read(n.folder.Authority())
 			check(t, err)
-			expect.Equal(t, "the roster in force", a.Tenure.InForce(), both.UserList.Digest())
-			expect.Equal(t, "the first of its tenure", a.Tenure.First(), first.UserList.Digest())
+			expect.Equal(t, "the user list in force", a.Tenure.InForce(), both.UserList.Digest())
+			expect.Equal(t, "the first user list of its tenure", a.Tenure.First(), first.UserList.Digest())
 		}
 	})
 
 	t.Run("an addition is not replayed after the removal", func(t *testing.T) {
-		again := merged(t, addsDan, withoutDan.UserList)
-		expect.ErrorIs(t, "the delivery", knowing(t).receive(chain(addsDan, removesDan, again)), quorum.ErrNotGranted)
+		again := mergeInto(t, addsDan, withoutDan.UserList)
+		n := signerFoundedWith(t)
+		expect.ErrorIs(t, "Deliver", Deliver(n.folder, chain(addsDan, removesDan, again), false), quorum.ErrNotGranted)
 	})
 
-	t.Run("a group that came with an addition is not dated back", func(t *testing.T) {
+	t.Run("a group that came with an addition is not backdated", func(t *testing.T) {
 		groups := []quorum.Group{{Name: "security", Quorum: 1, Members: []string{"ada"}}}
 		addsGroup, withGroup := first.Succeed(t, 6, func(r *quorum.UserList) {
-			adding(t, "dan")(r)
+			addOfficer(t, "dan")(r)
 			r.Groups = groups
 		})
-		addsGus, _ := withGroup.Succeed(t, 7, adding(t, "gus"))
-		n := knowing(t, addsGroup)
+		addsGus, _ := withGroup.Succeed(t, 7, addOfficer(t, "gus"))
+		n := signerFoundedWith(t, addsGroup)
 
 		addsGroup.SignedApproval.UserList.Groups = groups
 		d := chain(addsGroup, addsGus)
 		d.Resolutions = byFirst
-		check(t, n.receive(d))
+		check(t, Deliver(n.folder, d, false))
 		expect.Equal(t, "whether the key is adopted", n.hasAdopted("by-first"), false)
 	})
 
-	t.Run("an addition is not replayed with a made-up past", func(t *testing.T) {
+	t.Run("an addition is not replayed with an invented history", func(t *testing.T) {
 		addsThree, withThree := withoutDan.Succeed(t, 5, func(r *quorum.UserList) {
 			for _, name := range []string{"gus", "hal", "ivy"} {
-				adding(t, name)(r)
+				addOfficer(t, name)(r)
 			}
 		})
-		n := knowing(t, addsDan, removesDan, addsThree)
+		n := signerFoundedWith(t, addsDan, removesDan, addsThree)
 
-		// In this past, the three came one by one.
+		// In this history, the three officers were added one by one.
 		var past []quorum.UserListChange
 		for version := range 3 {
 			userList := withThree.UserList
@@ -114,7 +115,7 @@ func TestSignerKeepsRequestsWhilePeopleAreOnlyAdded(t *testing.T) {
 			past = append(past, quorum.UserListChange{UserList: userList, SignedApproval: addsDan.SignedApproval})
 		}
 
-		again := merged(t, addsDan, withThree.UserList)
-		expect.ErrorIs(t, "the delivery", n.receive(chain(append(past, again)...)), quorum.ErrNotGranted)
+		again := mergeInto(t, addsDan, withThree.UserList)
+		expect.ErrorIs(t, "Deliver", Deliver(n.folder, chain(append(past, again)...), false), quorum.ErrNotGranted)
 	})
 }
