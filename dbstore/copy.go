@@ -12,6 +12,7 @@ import (
 	"github.com/mattn/go-sqlite3"
 	"golang.org/x/sys/unix"
 
+	"chancery/dbstore/internal/pool"
 	"chancery/internal/dburl"
 )
 
@@ -32,14 +33,11 @@ const fromPostgres = 1
 // CopiedFromPostgres reports whether [Copy] made a file from a PostgreSQL database. Such a copy lacks SQLite's index of names, so it
 // can be restored only into PostgreSQL.
 func CopiedFromPostgres(ctx context.Context, file string) (bool, error) {
-	db, err := sql.Open("sqlite3", sqliteFile(file)+"?mode=ro")
-	if err != nil {
-		return false, err
-	}
+	db := pool.SQLite(sqliteFile(file) + "?mode=ro")
 	defer db.Close()
 
 	var version int
-	err = db.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version)
+	err := db.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version)
 	return version == fromPostgres, err
 }
 
@@ -63,7 +61,7 @@ func openUnsynced(file string) (*sql.DB, error) {
 	if err := dburl.CheckSQLite(file); err != nil {
 		return nil, err
 	}
-	return sql.Open("sqlite3", sqliteFile(file)+"?_synchronous=OFF&_journal_mode=OFF")
+	return pool.SQLite(sqliteFile(file) + "?_synchronous=OFF&_journal_mode=OFF"), nil
 }
 
 // copySQLite uses SQLite's online backup (sqlite.org/backup.html). Unlike VACUUM INTO, that keeps the number of every row.
@@ -76,10 +74,7 @@ func copySQLite(ctx context.Context, source, file string) error {
 		return err
 	}
 
-	live, err := sql.Open("sqlite3", sqliteFile(source)+"?mode=ro&_busy_timeout=10000")
-	if err != nil {
-		return err
-	}
+	live := pool.SQLite(sqliteFile(source) + "?mode=ro&_busy_timeout=10000")
 	defer live.Close()
 	from, err := live.Conn(ctx)
 	if err != nil {
@@ -103,10 +98,8 @@ func copySQLite(ctx context.Context, source, file string) error {
 	}
 	defer to.Close()
 
-	return from.Raw(func(fromDriver any) error {
-		return to.Raw(func(toDriver any) error {
-			return copyPages(ctx, fromDriver.(*sqlite3.SQLiteConn), toDriver.(*sqlite3.SQLiteConn))
-		})
+	return pool.Raw(from, func(from *sqlite3.SQLiteConn) error {
+		return pool.Raw(to, func(to *sqlite3.SQLiteConn) error { return copyPages(ctx, from, to) })
 	})
 }
 

@@ -11,6 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/stdlib"
 	"github.com/pressly/goose/v3"
+
+	"chancery/dbstore/internal/pool"
 )
 
 // ownTables lists the tables of a PostgreSQL database that the migrations made. Tables with foreign keys come last, which is an order in
@@ -224,18 +226,15 @@ func LoadPostgres(ctx context.Context, dsn, file string, convert Conversion, wit
 		return err
 	}
 
-	copied, err := sql.Open("sqlite3", sqliteFile(file)+"?mode=ro")
-	if err != nil {
-		return err
-	}
+	copied := pool.SQLite(sqliteFile(file) + "?mode=ro")
 	defer copied.Close()
 
-	pool, err := openPool(dsn)
+	target, err := openPool(dsn)
 	if err != nil {
 		return withoutSecret(err)
 	}
-	defer pool.Close()
-	tables, err := texts(ctx, pool, ownTables)
+	defer target.Close()
+	tables, err := texts(ctx, target, ownTables)
 	if err != nil {
 		return err
 	}
@@ -253,13 +252,13 @@ func LoadPostgres(ctx context.Context, dsn, file string, convert Conversion, wit
 		return convert(ctx, copied, tx)
 	}
 
-	conn, err := pool.Conn(ctx)
+	conn, err := target.Conn(ctx)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
 
-	return conn.Raw(func(driver any) error { return pgx.BeginFunc(ctx, driver.(*stdlib.Conn).Conn(), load) })
+	return pool.Raw(conn, func(c *stdlib.Conn) error { return pgx.BeginFunc(ctx, c.Conn(), load) })
 }
 
 func fillPostgres(ctx context.Context, from *sql.DB, to pgx.Tx, tables []string) error {

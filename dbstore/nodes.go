@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"chancery/audit"
+	"chancery/dbstore/internal/pool"
 )
 
 // Classes of advisory locks.
@@ -214,7 +215,7 @@ func (s *Store) ensureConnected(ctx context.Context) error {
 
 // withDriver calls fn with the writing connection as pgx has it.
 func (s *Store) withDriver(fn func(*pgx.Conn) error) error {
-	return s.conn.Raw(func(c any) error { return fn(c.(*stdlib.Conn).Conn()) })
+	return pool.Raw(s.conn, func(c *stdlib.Conn) error { return fn(c.Conn()) })
 }
 
 // connect makes the writing connection, with the node's lock on it.

@@ -26,6 +26,7 @@ import (
 	"gorm.io/gorm"
 
 	"chancery/audit"
+	"chancery/dbstore/internal/pool"
 	"chancery/migrations"
 )
 
@@ -194,7 +195,7 @@ func openPool(dsn string, set ...string) (*sql.DB, error) {
 	shouldPing := stdlib.OptionShouldPing(func(_ context.Context, p stdlib.ShouldPingParams) bool {
 		return p.IdleDuration > time.Second && mayBeClosed(p.Conn)
 	})
-	return stdlib.OpenDB(*c, afterConnect, shouldPing), nil
+	return pool.Open(stdlib.GetConnector(*c, afterConnect, shouldPing)), nil
 }
 
 // mayBeClosed reports, without a round trip, whether anything has arrived on an idle connection. That is mostly the end of its session,

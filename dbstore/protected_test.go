@@ -34,6 +34,8 @@ type protectedNode struct {
 	salvage         func(*tables.Store) error // what an adoption does before the ledger is opened; may be nil
 	outsider        *sql.DB
 
+	wrap func(*tables.Store) audit.Storage // what the ledger sees of the store; nil: the store itself
+
 	store  *tables.Store
 	ledger *audit.Ledger
 	stop   func()
@@ -100,7 +102,11 @@ func (n *protectedNode) start() error {
 		return err
 	}
 
-	ledger, err := audit.Open(ctx, store, audit.Options{Node: n.name, Shared: store.Shared(), Log: slog.New(slog.DiscardHandler)})
+	var storage audit.Storage = store
+	if n.wrap != nil {
+		storage = n.wrap(store)
+	}
+	ledger, err := audit.Open(ctx, storage, audit.Options{Node: n.name, Shared: store.Shared(), Log: slog.New(slog.DiscardHandler)})
 	n.must(err)
 	n.ledger = ledger
 	running.Go(func() { _ = ledger.Run(ctx) })

@@ -8,16 +8,14 @@ import (
 	"strings"
 
 	"chancery/audit"
+	"chancery/dbstore/internal/pool"
 	"chancery/internal/redolog"
 )
 
 // Replay applies records of the redo log to a file that [Copy] made, and passes over those that do not continue it. The file then has
 // whole transactions only. The error wraps [redolog.ErrGap] if the file is usable, but has not reached the newest record.
 func Replay(ctx context.Context, file string, records iter.Seq2[redolog.Record, error]) (applied int, err error) {
-	db, err := sql.Open("sqlite3", sqliteFile(file)+"?_synchronous=OFF&_journal_mode=TRUNCATE&_cache_size=-65536")
-	if err != nil {
-		return 0, MapError(err)
-	}
+	db := pool.SQLite(sqliteFile(file) + "?_synchronous=OFF&_journal_mode=TRUNCATE&_cache_size=-65536")
 	defer db.Close()
 
 	tx, err := db.BeginTx(ctx, nil)

@@ -17,6 +17,7 @@ import (
 	"gorm.io/gorm"
 
 	"chancery/audit"
+	"chancery/dbstore/internal/pool"
 	"chancery/internal/dburl"
 	"chancery/migrations"
 )
@@ -30,9 +31,6 @@ func sqliteDialect() dialect {
 // partial index must be written out.
 func hideValues(query string) string { return strings.ReplaceAll(query, "= ?", "= +?") }
 
-// sqliteWriter is the driver of the writing connection.
-const sqliteWriter = "sqlite3-writer"
-
 // writerPragmas are the settings that a URL cannot give (sqlite.org/pragma.html).
 //   - Serials and key hashes are random, so each row changes a different page of its index, and the log takes whole pages:
 //     smaller ones write less. An existing file keeps its page size.
@@ -41,13 +39,6 @@ const sqliteWriter = "sqlite3-writer"
 //   - What undoes a single statement stays in memory.
 const writerPragmas = `PRAGMA page_size = 1024; PRAGMA journal_mode = WAL; PRAGMA wal_autocheckpoint = 80000;
 	PRAGMA journal_size_limit = 67108864; PRAGMA temp_store = MEMORY`
-
-func init() {
-	sql.Register(sqliteWriter, &sqlite3.SQLiteDriver{ConnectHook: func(c *sqlite3.SQLiteConn) error {
-		_, err := c.Exec(writerPragmas, nil)
-		return err
-	}})
-}
 
 // openSQLite opens or creates a database file. The folder must exist.
 func openSQLite(ctx context.Context, path string) (*Store, error) {
@@ -76,10 +67,7 @@ func openSQLite(ctx context.Context, path string) (*Store, error) {
 
 	// Negative sizes are KiB. The caches hold the upper levels of the indexes; larger ones would fill with pages that are
 	// written once, and that the kernel has too.
-	rwdb, err := sql.Open(sqliteWriter, sqliteFile(path)+"?"+common+"&_txlock=immediate&_cache_size=-8192")
-	if err != nil {
-		return nil, fmt.Errorf("database: %w", err)
-	}
+	rwdb := pool.SQLite(sqliteFile(path)+"?"+common+"&_txlock=immediate&_cache_size=-8192", writerPragmas)
 	rwdb.SetMaxOpenConns(1)
 	s := newStore(sqliteDialect())
 	s.db.rwdb = rwdb
@@ -92,9 +80,7 @@ func openSQLite(ctx context.Context, path string) (*Store, error) {
 		s.db.parts, err = sqliteParts(ctx, rwdb)
 	}
 	if err == nil {
-		s.wal, err = newCheckpointer(path, common, &s.mu)
-	}
-	if err == nil {
+		s.wal = newCheckpointer(path, common, &s.mu)
 		s.conn, err = rwdb.Conn(ctx)
 	}
 	if err == nil {
@@ -143,11 +129,8 @@ func snapshotSQLite(ctx context.Context, path string) (*Store, error) {
 	return s, nil
 }
 
-func (s *Store) readSQLite(dsn string) error {
-	db, err := sql.Open("sqlite3", dsn)
-	if err != nil {
-		return err
-	}
+func (s *Store) readSQLite(dsn string) (err error) {
+	db := pool.SQLite(dsn)
 	db.SetMaxOpenConns(poolSize())
 	db.SetMaxIdleConns(poolSize())
 	s.db.rodb = reads{ConnPool: db, db: db, rebind: s.db.rebind}

@@ -3,11 +3,13 @@ package dbstore
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"os"
 
 	"gorm.io/gorm"
 
 	"chancery/audit"
+	"chancery/dbstore/internal/pool"
 )
 
 // This file gives the package's external tests access to its internals. It is not an export_test.go, because Go would then compile
@@ -18,6 +20,12 @@ type StoreHooks struct{ *Store }
 
 // ForTest returns the internals of a store.
 func ForTest(s *Store) StoreHooks { return StoreHooks{s} }
+
+// WrapConnectionsForTest passes each later connection of this process through a function.
+func WrapConnectionsForTest(wrap func(driver.Conn) driver.Conn) { pool.WrapForTest(wrap) }
+
+// ClearCaches makes the next reads go to the database.
+func (s StoreHooks) ClearCaches() { s.declared.clearCaches() }
 
 // Stores reports whether a writer is declared for a row change.
 func (s StoreHooks) Stores(p audit.RowChange) bool { return len(s.declared.writersOf(p)) > 0 }

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"chancery/audit"
+	"chancery/dbstore/internal/pool"
 )
 
 // checkpointer copies SQLite's write-ahead log into the database file while commits go on (sqlite.org/wal.html). Left to itself, SQLite
@@ -42,12 +43,8 @@ const (
 	maxPasses = 4
 )
 
-func newCheckpointer(path, options string, writer sync.Locker) (*checkpointer, error) {
-	pool, err := sql.Open("sqlite3", sqliteFile(path)+"?"+options)
-	if err != nil {
-		return nil, err
-	}
-	return &checkpointer{path: path, pool: pool, writer: writer, file: -1}, nil
+func newCheckpointer(path, options string, writer sync.Locker) *checkpointer {
+	return &checkpointer{path: path, pool: pool.SQLite(sqliteFile(path) + "?" + options), writer: writer, file: -1}
 }
 
 // afterCommit is called with the writer's lock.

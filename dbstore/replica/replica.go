@@ -9,6 +9,8 @@ import (
 	"fmt"
 
 	"github.com/mattn/go-sqlite3"
+
+	"chancery/dbstore/internal/pool"
 )
 
 // Replica is one copy of the tables of a schema. It is not safe for concurrent use.
@@ -25,16 +27,13 @@ type Replica struct {
 func New(schema Schema) (*Replica, error) { return open(schema, (*Replica).createTables) }
 
 func open(schema Schema, fill func(*Replica) error) (*Replica, error) {
-	pool, err := sql.Open("sqlite3", ":memory:?_mutex=no&_stmt_cache_size=256")
+	db := pool.SQLite(":memory:?_mutex=no&_stmt_cache_size=256")
+	conn, err := db.Conn(context.Background())
 	if err != nil {
-		return nil, err
-	}
-	conn, err := pool.Conn(context.Background())
-	if err != nil {
-		return nil, errors.Join(err, pool.Close())
+		return nil, errors.Join(err, db.Close())
 	}
 
-	r := &Replica{schema: schema, pool: pool, conn: conn}
+	r := &Replica{schema: schema, pool: db, conn: conn}
 	if err := r.Exec("PRAGMA temp_store = MEMORY"); err != nil {
 		return nil, errors.Join(err, r.Close())
 	}
@@ -55,8 +54,8 @@ func (r *Replica) createTables() error {
 // WorkingCopy returns a replica with the same rows, in which [Replica.Capture] works. Copying pages is much faster than inserting rows.
 func (r *Replica) WorkingCopy() (*Replica, error) {
 	return open(r.schema, func(working *Replica) error {
-		err := working.conn.Raw(func(to any) error {
-			return r.conn.Raw(func(from any) error { return copyPages(to.(*sqlite3.SQLiteConn), from.(*sqlite3.SQLiteConn)) })
+		err := pool.Raw(working.conn, func(to *sqlite3.SQLiteConn) error {
+			return pool.Raw(r.conn, func(from *sqlite3.SQLiteConn) error { return copyPages(to, from) })
 		})
 		if err != nil {
 			return err
@@ -80,8 +79,7 @@ func copyPages(to, from *sqlite3.SQLiteConn) error {
 }
 
 func (r *Replica) createTriggers() error {
-	err := r.conn.Raw(func(driver any) error {
-		conn := driver.(*sqlite3.SQLiteConn)
+	err := pool.Raw(r.conn, func(conn *sqlite3.SQLiteConn) error {
 		isCapturing := func() bool { return r.capturing }
 		return errors.Join(conn.RegisterFunc("capturing", isCapturing, false), conn.RegisterFunc("capture", r.capture, false))
 	})

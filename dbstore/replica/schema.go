@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"chancery/dbstore/internal/manyrows"
+	"chancery/dbstore/internal/pool"
 )
 
 // Table declares a protected table.
@@ -49,10 +50,7 @@ type Schema []*Layout
 
 // NewSchema takes the layout of the tables from the statements that create them in SQLite.
 func NewSchema(create string, tables []Table) (Schema, error) {
-	db, err := sql.Open("sqlite3", ":memory:")
-	if err != nil {
-		return nil, err
-	}
+	db := pool.SQLite(":memory:")
 	defer db.Close()
 
 	db.SetMaxOpenConns(1) // each connection would have a database of its own

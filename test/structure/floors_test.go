@@ -238,7 +238,7 @@ func checkDatabaseDependency(t *testing.T, pkg, dep string) {
 	t.Helper()
 	room, _ := roomOf(dep)
 	partsOfCore := []string{
-		"dbstore/dbkey", "dbstore/internal/manyrows", "dbstore/internal/sharedread", "dbstore/protection", "dbstore/replica",
+		"dbstore/dbkey", "dbstore/internal/manyrows", "dbstore/internal/pool", "dbstore/protection", "dbstore/replica",
 	}
 	isPartOfCore := slices.Contains(partsOfCore, dep)
 	if pkg == "dbstore" && !isPartOfCore && !slices.Contains([]string{"audit", "internal", "migrations"}, room) {
