@@ -183,7 +183,9 @@ func TestHierarchyReportsEachFault(t *testing.T) {
 		return errorOf(hierarchy.PrepareIssuer(ctx, grant(quorum.SignCAAct("root", "spare")), spec))
 	})
 
-	n.eachFault("CrossTerms", func() error { return errorOf(hierarchy.CrossTerms(ctx, inject.Name("limited"), inject.Name("issuing"))) })
+	n.eachFault("CrossTerms", func() error {
+		return errorOf(hierarchy.CrossTerms(ctx, inject.Name("limited"), inject.Name("issuing")))
+	})
 	n.eachFault("PrepareCross", func() error {
 		g := grant(quorum.CrossSignAct("root", "issuing"))
 		return errorOf(hierarchy.PrepareCross(ctx, g, inject.Name("root"), inject.Name("issuing"), inject.Name("issuing")))
@@ -221,7 +223,9 @@ func TestHierarchyReportsEachFault(t *testing.T) {
 		r := admin.RevokeIssuerParameters{Name: "mesh", Cause: inject.Name("superseded"), Serials: []string{inject.Name(serial)}}
 		return n.Revoker.RevokeSubordinate(ctx, grant(r.Acts()...), r)
 	})
-	n.eachFault("MayRevokeIssuer", func() error { return n.Revoker.MayRevokeIssuer(ctx, inject.Name("limited"), inject.Name("superseded")) })
+	n.eachFault("MayRevokeIssuer", func() error {
+		return n.Revoker.MayRevokeIssuer(ctx, inject.Name("limited"), inject.Name("superseded"))
+	})
 	n.eachFault("RevokeIssuer", func() error {
 		return n.Revoker.RevokeIssuer(ctx, grant(quorum.RevokeIssuerAct("limited", "superseded")), inject.Name("limited"), "superseded")
 	})
@@ -275,7 +279,7 @@ func TestRevocationReportsEachFault(t *testing.T) {
 
 	n.eachFault("Revoke", func() error {
 		return revoker.Revoke(ctx, revocation.Request{
-			Issuer: inject.Name("issuing"), Serial: inject.Name(held.Serial), Reason: inject.Input(ca.CertificateHold, 7), Requester: "test",
+			Issuer: inject.Name("issuing"), Serial: inject.Name(held.Serial), Reason: inject.Input(ca.CertificateHold, 7),
 		})
 	}, "(*Revoker).certificateOf", "(*Revoker).finish") // these follow the revocation, which cannot be repeated
 	n.eachFault("Release", func() error {
@@ -400,7 +404,8 @@ func TestRecoveryRevokesWhatWasLostAndReportsEachFault(t *testing.T) {
 	want.Text(audit.TagState, "lost")
 	want.Shard(3)
 	want.Hash(audit.TagBlocked, [32]byte{2})
-	revocation.AddTerms(&want, at, revocation.RetentionOfUnknown(ca.KeyCompromise, must(n.Registry.Issuer("issuing")).Certificate().NotAfter))
+	issuerEnds := must(n.Registry.Issuer("issuing")).Certificate().NotAfter
+	revocation.AddTerms(&want, at, revocation.RetentionOfUnknown(ca.KeyCompromise, issuerEnds))
 	expect.Equal(t, "the fields of the last entry", entry.Fields, want.Sorted())
 
 	n.eachFault("RevokeUnrecorded", func() error {

@@ -483,7 +483,8 @@ func writeSampleUses(n *protectedNode) {
 func writeSampleSignatures(n *protectedNode) {
 	t, ctx, stored := n.t, n.t.Context(), n.store.Signing()
 	signature := signing.PutSignature{
-		ID: sampleHash, Key: sampleName, Value: slices.Repeat([]byte{1}, 32), Chain: [][]byte{n.selfSigned(1, sampleEnd).Raw}, At: sampleTime,
+		ID: sampleHash, Key: sampleName, Value: slices.Repeat([]byte{1}, 32), Chain: [][]byte{n.selfSigned(1, sampleEnd).Raw},
+		At: sampleTime,
 	}
 
 	n.commit(signing.Begin{ID: sampleHash, Key: [32]byte{1}, At: sampleTime})
@@ -530,7 +531,8 @@ func writeSampleOthers(n *protectedNode) {
 	expect.Equal(t, "the cosigned notes", read(n.store.Witnesses().CosignedNotes(ctx)), map[string]string{sampleName: "note"})
 
 	invitation := devices.Invitation{
-		ID: sampleName, Password: sampleHash, Names: []string{"printer"}, Created: sampleTime, Expires: sampleEnd, Entry: n.ledger.Head().Size,
+		ID: sampleName, Password: sampleHash, Names: []string{"printer"}, Created: sampleTime, Expires: sampleEnd,
+		Entry: n.ledger.Head().Size,
 	}
 	n.commit(devices.PutInvitation{Invitation: invitation})
 	expect.Equal(t, "the invitation", read(n.store.Invitations().ByID(ctx, sampleName)), invitation)

@@ -13,7 +13,9 @@ type check struct {
 	condition ast.Expr
 }
 
-func (c check) isIn(place string) bool { return mutation{disabledCheck, c.file, c.condition}.isIn(place) }
+func (c check) isIn(place string) bool {
+	return mutation{disabledCheck, c.file, c.condition}.isIn(place)
+}
 
 // alternatives splits a condition at its outermost || operators.
 func (c check) alternatives() []check {

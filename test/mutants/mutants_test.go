@@ -128,7 +128,8 @@ func TestInstrumentingKeepsLinesAndPrecedence(t *testing.T) {
 		{otherKinds, 10, `for i := 0; Less("10:14 boundary", i , len(rows)); i++ {`},
 		{otherKinds, 11, `if Intact("11:3 call") { s.cache.Forget(rows[i]) }`},
 		{otherKinds, 14, `case AtLeast("14:7 boundary", len(rows),limit), Holds("14:25 error", ctx.Err() != nil):`},
-		{otherKinds, 22, `if Holds("22:5 check", Greater("22:5 boundary", count(func() { if Intact("22:20 call") { tick() } }) , limit)) {`},
+		{otherKinds, 22, `if Holds("22:5 check", ` +
+			`Greater("22:5 boundary", count(func() { if Intact("22:20 call") { tick() } }) , limit)) {`},
 	} {
 		mutations := mutationsIn(t, c.source)
 		text := instrument(mutations[0].file, mutations)

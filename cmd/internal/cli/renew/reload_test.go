@@ -26,7 +26,7 @@ func TestReloadStaysPendingUntilItSucceeds(t *testing.T) {
 	} {
 		reloaded, err := (&renewal{reload: run.command}).reloadIfPending(c, file)
 		if reloaded != run.reloaded || (err != nil) != run.fails {
-			t.Errorf("run %d: reloadIfPending(%q) = %t, %v; want %t, and a failure: %t", i, run.command, reloaded, err, run.reloaded, run.fails)
+			t.Errorf("run %d: reloadIfPending = %t, %v; want %t, and a failure: %t", i, reloaded, err, run.reloaded, run.fails)
 		}
 	}
 }
