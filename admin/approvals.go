@@ -73,13 +73,7 @@ const (
 	Probe
 )
 
-// Nodes knows which versions the running nodes have. The database implements it.
-type Nodes interface {
-	// NodesBefore040 counts the running nodes that are older than 0.4.0.
-	NodesBefore040(ctx context.Context) (int, error)
-}
-
-// Config configures a [Approvals]. Every field without a comment must be set.
+// Config configures [Approvals]. Every field without a comment must be set.
 type Config struct {
 	Ledger    Ledger
 	Storage   Storage
@@ -95,9 +89,7 @@ type Config struct {
 	// RequesterWithdrawn reports whether a proposal was made by a service account that has since been revoked, or stopped by
 	// the revocation of its key; it may be nil.
 	RequesterWithdrawn func(ctx context.Context, p quorum.Proposal) (bool, error)
-	// CheckOlderNodes refuses a request that a running node of an older version would take and fail; it may be nil.
-	CheckOlderNodes func(ctx context.Context, action string, parameters []byte) error
-	Nodes           Nodes // may be nil
+	Nodes              Nodes // may be nil
 	// HoldStoppedNode reports whether a node is not running, and then keeps it from writing until release; it may be nil.
 	HoldStoppedNode func(ctx context.Context, node string) (release func(), stopped bool, err error)
 	// SignerTerms adds to requests what a signer must know; nil: no request has terms.
@@ -138,9 +130,6 @@ func NewApprovals(cfg Config) (*Approvals, error) {
 	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now
-	}
-	if cfg.CheckOlderNodes == nil {
-		cfg.CheckOlderNodes = func(context.Context, string, []byte) error { return nil }
 	}
 	if cfg.SignerTerms == nil {
 		cfg.SignerTerms = noTerms{}

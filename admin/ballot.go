@@ -41,8 +41,8 @@ func (b *Approvals) Vote(ctx context.Context, id string, v Ballot) (*Approval, e
 	}
 
 	// An older node may have come back since the request was made, and would spend the votes as soon as they are stored.
-	if p, err := quorum.DecodeProposal(rec.Proposal); err == nil && v.Decision == quorum.Approve {
-		if err := b.cfg.CheckOlderNodes(ctx, p.Action, rec.Parameters); err != nil {
+	if v.Decision == quorum.Approve {
+		if err := b.checkOneVersion(ctx); err != nil {
 			return nil, err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/test/fake/stub"
 	"chancery/test/kit/expect"
 )
 
@@ -59,17 +60,18 @@ func TestOlderNodesStopRequestsAndApprovals(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
 	a := r.propose("k1")
 
-	older := errors.New("an older node runs")
+	older := 1
 	r.approvals = r.anotherApprovals(func(cfg *admin.Config) {
-		cfg.CheckOlderNodes = func(context.Context, string, []byte) error { return older }
+		cfg.Nodes = stub.Nodes(func(context.Context) (int, error) { return older, nil })
 	})
 
+	const refused = "an older version of Chancery runs on 1 of the nodes"
 	_, err := r.approvals.Propose(t.Context(), admin.Ask{Action: testAction, Parameters: []byte(`{"name": "k2"}`)})
-	expect.ErrorIs(t, "a new request", err, older)
-	expect.ErrorIs(t, "an approval", r.approve(0, a.ID, a.Proposal), older)
+	expect.Error(t, "a new request", err, refused)
+	expect.Error(t, "an approval", r.approve(0, a.ID, a.Proposal), refused)
 	expect.Equal(t, "the recorded votes", r.leaves(audit.OpVote), 0)
 
-	older = nil
+	older = 0
 	r.approveFully(a)
 	r.run()
 	r.wait(a.ID, admin.Done)

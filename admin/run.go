@@ -197,11 +197,7 @@ func (b *Approvals) carryOut(ctx context.Context, j job) (result any, err error)
 	if err != nil {
 		return nil, err
 	}
-	outdated, err := b.whyOutdated(ctx, f, j.p, j.rec.Parameters)
-	if err != nil {
-		return nil, err
-	}
-	if outdated != "" {
+	if f.whyOutdated(j.p, j.rec.Parameters) != "" {
 		return nil, errors.New("the roster of the officers changed before it was carried out; ask again")
 	}
 

@@ -47,10 +47,7 @@ func (b *Approvals) settle(ctx context.Context, rec Record) error {
 		}
 	}
 
-	outdated, err := b.whyOutdated(ctx, f, p, rec.Parameters)
-	if err != nil {
-		return err
-	}
+	outdated := f.whyOutdated(p, rec.Parameters)
 
 	// The reasons for ending a request come before the quorum: votes that are complete grant nothing once one of them holds.
 	userList, _ := f.userListOf(p)
@@ -78,30 +75,16 @@ func (b *Approvals) settle(ctx context.Context, rec Record) error {
 }
 
 // whyOutdated returns why a proposal has not outlasted the changes of the user list since it was made, or "". See [quorum.Tenure].
-func (b *Approvals) whyOutdated(ctx context.Context, f inForce, p quorum.Proposal, parameters []byte) (string, error) {
-	const changed = "the roster of the officers changed"
-	if p.UserList == f.digest {
-		return "", nil
+func (f inForce) whyOutdated(p quorum.Proposal, parameters []byte) string {
+	switch {
+	case p.UserList == f.digest:
+		return ""
+	case !f.tenure.Includes(p.UserList):
+		return "the roster of the officers changed"
+	case p.Action == quorum.ChangeUserList:
+		return whyUnfit(f.history, parameters)
 	}
-	if !f.tenure.Includes(p.UserList) {
-		return changed, nil
-	}
-
-	// A node of an earlier version could not read the entry of the grant.
-	if b.cfg.Nodes != nil {
-		older, err := b.cfg.Nodes.NodesBefore040(ctx)
-		if err != nil {
-			return "", fmt.Errorf("looking for nodes of an earlier version: %w", err)
-		}
-		if older > 0 {
-			return changed, nil
-		}
-	}
-
-	if p.Action == quorum.ChangeUserList {
-		return whyUnfit(f.history, parameters), nil
-	}
-	return "", nil
+	return ""
 }
 
 // whyUnfit returns why a change of the user list cannot be merged with the users who were added since, or "".
@@ -137,8 +120,7 @@ func (b *Approvals) obstacle(ctx context.Context, effort Effort, name string, pa
 		return errors.New("this node does not know the request, and leaves it to a node of the version that made it")
 	}
 
-	// An older node could neither load a new policy nor read the entries of a new kind of key.
-	if err := b.cfg.CheckOlderNodes(ctx, name, parameters); err != nil {
+	if err := b.checkOneVersion(ctx); err != nil {
 		return err
 	}
 

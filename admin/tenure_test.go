@@ -1,16 +1,12 @@
 package admin_test
 
 import (
-	"context"
-	"log/slog"
 	"testing"
-	"time"
 
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/api/rbac"
 	"chancery/internal/refusal"
-	"chancery/test/fake/stub"
 	"chancery/test/kit/expect"
 )
 
@@ -74,19 +70,4 @@ func TestANewColleagueCancelsNoOtherRequest(t *testing.T) {
 	expect.Equal(t, "the people", names, []string{"ada", "bob", "eve", "dan"})
 	expect.ErrorIs(t, "the check of the history", history.Check(t.Context(), r.ledger.Leaf), nil)
 	r.verify()
-}
-
-func TestRequestsDoNotOutlastAnAdditionBesideAnOlderNode(t *testing.T) {
-	r := newRoom(t, 2, "ada", "bob", "cyd")
-	r.approvals = must(admin.NewApprovals(admin.Config{
-		Ledger: r.ledger, Storage: r.db.Users(), UserLists: admin.History{Base: r.userList}, Log: slog.New(slog.DiscardHandler),
-		Now:     func() time.Time { return time.Unix(r.now.Load(), 0) },
-		Actions: map[string]admin.Action{testAction: {Acts: checkTestAction, Execute: r.execute}},
-		Nodes:   stub.Nodes(func(context.Context) (int, error) { return 1, nil }),
-	}))
-	r.run()
-
-	key := r.propose("k1")
-	r.complete(r.askToChange(adding(must(admin.NewOfficerKey("dan")))))
-	expect.Contains(t, "the reason", r.wait(key.ID, admin.Cancelled).Reason, "roster")
 }

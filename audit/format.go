@@ -1,86 +1,19 @@
 package audit
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 
 	"chancery/audit/logformat"
 )
 
-// Format says which verifier an entry needs. An export states the highest format of its entries as its version, so that an older
-// chancery-verify declines it, and does not take for a forgery what it does not know.
+// Format is the version that exports and proof bundles state. A verifier declines a later version than its own, so that it does not take
+// for a forgery what it does not know.
 type Format int
 
-// The formats, each with the oldest release that reads it. The verifier has its own copy of NewestFormat.
-const (
-	Format1 Format = 1 // 0.2.0
-	Format2 Format = 2 // 0.3.0
-	Format3 Format = 3 // 0.4.0
-	Format4 Format = 4 // 0.5.0
-	Format5 Format = 5 // 0.6.0
-
-	NewestFormat = Format5
-)
-
-// laterForms lists each form of entry that a released verifier would call a violation. Anyone who adds an operation, a mandatory tag
-// or a purpose, or relaxes a rule of the verifiers, adds a line here.
-var laterForms = []struct {
-	format Format
-	is     func(Leaf) bool
-}{
-	{Format2, hasOpOfFormat2},
-	{Format2, hasPurposeOfFormat2},
-	{Format2, isSignedWithMLDSA},
-	{Format2, isAboutMount},
-	{Format3, Leaf.ReplacesWithRecovery},
-	{Format3, namesApprovers},
-	{Format3, datesCompromise},
-	{Format3, namesEarlierUserList},
-	{Format4, Leaf.RevokesUnrecorded},
-	{Format5, importsCertificates},
-}
-
-// Format returns the oldest format that has the entry.
-func (l Leaf) Format() Format {
-	format := Format1
-	for _, form := range laterForms {
-		if form.format > format && form.is(l) {
-			format = form.format
-		}
-	}
-	return format
-}
-
-func hasOpOfFormat2(l Leaf) bool {
-	switch l.Op {
-	case OpReplace, OpEnvelope, OpSSHUser, OpSSHHost, OpTenantKey, OpArchive, OpInvitation, OpSSHRevoke:
-		return true
-	}
-	return false
-}
-
-func hasPurposeOfFormat2(l Leaf) bool {
-	purpose, _ := l.Uint(TagPurpose)
-	switch Purpose(purpose) {
-	case PurposeEnvelope, PurposeSSHUser, PurposeSSHHost:
-		return true
-	}
-	return false
-}
-
-// isSignedWithMLDSA looks for the DER of id-ml-dsa-44, -65 or -87, which are 2.16.840.1.101.3.4.3.17 to 19.
-func isSignedWithMLDSA(l Leaf) bool {
-	algorithm, _ := l.Get(TagAlgorithm)
-	_, last, found := bytes.Cut(algorithm, []byte("\x06\x09\x60\x86\x48\x01\x65\x03\x04\x03"))
-	return found && len(last) == 1 && last[0] >= 17 && last[0] <= 19
-}
-
-// isAboutMount reports whether the entry is about a PKI mount, under which a short-lived CA certificate needs no grant of its own.
-func isAboutMount(l Leaf) bool {
-	kind, _ := l.Get(TagPolicyKind)
-	return string(kind) == "mount"
-}
+// NewestFormat is the format that is written. Raise it in a release that adds an operation, a mandatory tag or a purpose, or that relaxes a
+// rule of the verifiers. The verifier has its own copy.
+const NewestFormat Format = 5
 
 // StateUnrecorded is the TagState of the revocation of a certificate that a signer has signed, and that has no entry.
 const StateUnrecorded = "unrecorded"
@@ -89,24 +22,6 @@ const StateUnrecorded = "unrecorded"
 func (l Leaf) RevokesUnrecorded() bool {
 	state, _ := l.Get(TagState)
 	return l.Op == OpRevoke && string(state) == StateUnrecorded
-}
-
-func importsCertificates(l Leaf) bool { return l.Op == OpImport }
-
-func datesCompromise(l Leaf) bool {
-	_, dated := l.Get(TagCompromised)
-	return dated
-}
-
-func namesEarlierUserList(l Leaf) bool {
-	_, named := l.Get(TagEarlierRoster)
-	return named
-}
-
-// namesApprovers reports whether the entry is a proposal that the approvers of a key decide, in place of the officers' quorum.
-func namesApprovers(l Leaf) bool {
-	_, named := l.Get(TagApprovers)
-	return named
 }
 
 // ErrNewer means that an entry has a kind, an operation, a mandatory tag or a purpose that this version does not know. That alone

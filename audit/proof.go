@@ -162,34 +162,10 @@ type Bundle struct {
 // Encode returns its JSON.
 func (b Bundle) Encode() ([]byte, error) {
 	text, err := json.Marshal(struct {
-		Version int `json:"version"`
+		Version Format `json:"version"`
 		Bundle
-	}{b.version(), b})
+	}{NewestFormat, b})
 	return append(text, '\n'), err
-}
-
-// version returns 1, the only version that the verifiers up to [Format2] read, unless an entry of the bundle needs a later version.
-func (b Bundle) version() int {
-	entries := [][]byte{b.Genesis}
-	if parts, err := ParseProof([]byte(b.Proof)); err == nil {
-		entries = append(entries, parts.Raw)
-	}
-
-	var replacement struct {
-		Entry []byte `json:"entry"`
-	}
-	if json.Unmarshal(b.Replacement, &replacement) == nil {
-		entries = append(entries, replacement.Entry)
-	}
-
-	version := 1
-	for _, raw := range entries {
-		if l, err := DecodeLeaf(raw); err == nil && l.Format() > Format2 {
-			version = max(version, int(l.Format()))
-		}
-	}
-
-	return version
 }
 
 // OpenGenesis decodes an entry 0, and checks that the ledger ID in it is its own hash. It returns the entry with the origin and the

@@ -3,8 +3,8 @@ package audit
 import "fmt"
 
 // The numbers in this file are part of the leaves' encoding. New numbers may be added, but none ever changes its meaning. make docs writes
-// docs/reference/encoding-tables.md from their comments, and cmd/chancery-verify has its own copy. A new number also needs a line in
-// [laterForms].
+// docs/reference/encoding-tables.md from their comments, and cmd/chancery-verify has its own copy. A new number also raises
+// [NewestFormat].
 
 // Kind is the role of an entry in the ledger.
 type Kind uint8

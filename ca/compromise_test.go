@@ -1,7 +1,6 @@
 package ca_test
 
 import (
-	"context"
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -22,7 +21,6 @@ import (
 	"chancery/ca/revocation"
 	"chancery/internal/crlentry"
 	"chancery/internal/refusal"
-	"chancery/test/fake/stub"
 	"chancery/test/kit/catest"
 	"chancery/test/kit/csrtest"
 	"chancery/test/kit/expect"
@@ -167,12 +165,6 @@ func TestCompromiseDateIsChecked(t *testing.T) {
 	h.Refuses(t, "a date for another reason", func() error {
 		return a.Revoker.Revoke(t.Context(), revocation.Request{Serial: c.Serial, Reason: ca.Superseded, Since: h.ago(time.Hour)})
 	}, refusal.Invalid)
-
-	cfg := h.Config("parted", h.Now, h.DB.CA())
-	cfg.Nodes = stub.Nodes(func(context.Context) (int, error) { return 1, nil })
-	mixed := must(catest.NewNode(t.Context(), cfg))
-	h.Refuses(t, "a date beside an older node", func() error { return compromise(t, mixed, c, h.ago(time.Hour)) }, refusal.WrongState)
-	expect.Outcome(t, "no date beside an older node", compromise(t, mixed, c, time.Time{}), "")
 }
 
 // The certificate before a renewal is still valid, and must not let the key go on.

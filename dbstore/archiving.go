@@ -11,9 +11,6 @@ import (
 	"chancery/audit/archive"
 )
 
-// archiveMigration is the migration that a node must know once something is archived.
-const archiveMigration = 160
-
 func claimArchiving(t *Tx, p archive.Claim) error {
 	// A claim that expires later than a new claim is from a clock that ran ahead.
 	return t.CAS("UPDATE archive_claim SET node = ?, until = ? WHERE id = 1 AND (node = ? OR until < ? OR until > ?)",
@@ -37,11 +34,8 @@ func putSegment(t *Tx, p archive.Put, at *audit.StoredLeaf) error {
 	if err != nil {
 		return err
 	}
-	if _, err := t.Exec("INSERT INTO archive_key (begins, secret) VALUES (?, ?)", int64(p.From), noKey[:]); err != nil {
-		return err
-	}
 
-	_, err = t.Exec("UPDATE ledger_head SET needs = ? WHERE id = 1 AND needs < ?", archiveMigration, archiveMigration)
+	_, err = t.Exec("INSERT INTO archive_key (begins, secret) VALUES (?, ?)", int64(p.From), noKey[:])
 	return err
 }
 

@@ -56,7 +56,7 @@
 // on the database's own tables costs a round trip under the lock. A read of the protected tables first asks for the head row, and
 // concurrent requests share that query (package sharedread).
 //
-// Different versions can run side by side. Every write first locks ledger_head, which names the migration a writer must know,
-// so the version check cannot race with a migration. Migrations that older nodes can tolerate, which is nearly all, leave it
-// alone. Migrations are tracked individually, as a lower number may arrive later.
+// The previous release can run beside this one. Every write first locks ledger_head, which names the migration a writer must know, so the
+// version check cannot race with a migration. Each release sets it to the newest migration of the release before. Migrations are tracked
+// individually, as a lower number may arrive later.
 package dbstore

@@ -179,6 +179,22 @@ func TestNewerSchema(t *testing.T) {
 	}
 }
 
+// A node writes only while it knows the migration that the head names. 0.4.0 knows those up to 281, and 0.5.0 those up to 300.
+func TestMigrationStopsNodesBeforeThePreviousRelease(t *testing.T) {
+	url := database(t)
+	db := migratedTo(t, url, 281)
+
+	s, err := tables.Open(t.Context(), url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+
+	var needs int
+	expect.ErrorIs(t, "reading the head", db.QueryRowContext(t.Context(), "SELECT needs FROM ledger_head").Scan(&needs), nil)
+	expect.Equal(t, "the migration that a node must know", needs, 300)
+}
+
 // A database from before sharding keeps its CRLs, as those of shard 0, which are due.
 func TestMigrateCRLs(t *testing.T) {
 	url := database(t)

@@ -159,24 +159,18 @@ func (s *Store) nodesLackingSecret(ctx context.Context) (int, error) {
 	return s.nodesWithoutLock(ctx, secretLock, fingerprint, fingerprint)
 }
 
-// OlderNodes counts the running nodes that know fewer migrations than this one. Versions up to 0.2.0 do not say, and count too.
+// OlderNodes counts the running nodes that know fewer migrations than this one.
 func (s *Store) OlderNodes(ctx context.Context) (int, error) {
-	return s.NodesBelow(ctx, s.schema.newest())
-}
-
-// NodesBefore040 counts the running nodes of releases before 0.4.0.
-func (s *Store) NodesBefore040(ctx context.Context) (int, error) {
-	const newestMigrationOf040 = 281
-	return s.NodesBelow(ctx, newestMigrationOf040)
+	return s.nodesBelow(ctx, s.schema.newest())
 }
 
 // RunningNodes counts the nodes that use a PostgreSQL database now.
 func (s *Store) RunningNodes(ctx context.Context) (int, error) {
-	return s.NodesBelow(ctx, math.MaxInt32)
+	return s.nodesBelow(ctx, math.MaxInt32)
 }
 
-// NodesBelow counts the running nodes that do not know a migration.
-func (s *Store) NodesBelow(ctx context.Context, migration int64) (int, error) {
+// nodesBelow counts the running nodes that do not know a migration.
+func (s *Store) nodesBelow(ctx context.Context, migration int64) (int, error) {
 	return s.nodesWithoutLock(ctx, versionLock, migration, math.MaxInt64)
 }
 

@@ -15,9 +15,6 @@ import (
 	"chancery/dbstore/replica"
 )
 
-// protectionMigration is the migration that a node must know to write to a protected database.
-const protectionMigration = 261
-
 // ErrNodesLackSecret means that other running nodes could not use a protected database.
 var ErrNodesLackSecret = errors.New("other running nodes are of an older version, or lack this node's database secret")
 
@@ -51,10 +48,6 @@ func (pt *protectedTx) newEpoch() {
 
 func (pt *protectedTx) storeEpoch(rows records) error {
 	if err := pt.restartLog(rows); err != nil {
-		return err
-	}
-	if err := pt.tx.Put("UPDATE ledger_head SET needs = ? WHERE id = 1 AND needs < ?", protectionMigration,
-		protectionMigration); err != nil {
 		return err
 	}
 	return pt.writeHead()

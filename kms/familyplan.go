@@ -2,7 +2,6 @@ package kms
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -32,28 +31,6 @@ func (ts Tenants) checkNames(ctx context.Context, now, then *Key) error {
 		if other != nil && !slices.Contains(now.Policy.Aliases, alias) {
 			return fmt.Errorf("the alias %s is a name of key %s already", alias, other.Reference())
 		}
-	}
-
-	err := ts.checkNodes(ctx, "stop a key with a family or aliases")
-	if refusal.Is(err, refusal.WrongState) {
-		return errors.New(refusal.As(err).Detail)
-	}
-
-	return err
-}
-
-// checkNodes refuses what nodes of an earlier version would harm.
-func (ts Tenants) checkNodes(ctx context.Context, harm string) error {
-	if ts.service.cfg.Nodes == nil {
-		return nil
-	}
-
-	older, err := ts.service.cfg.Nodes.NodesBefore040(ctx)
-	if err != nil {
-		return err
-	}
-	if older > 0 {
-		return Refuse(refusal.WrongState, "nodes of an earlier version are running, which would %s; upgrade them first", harm)
 	}
 
 	return nil

@@ -186,7 +186,7 @@ func (o Objects) checkNew(ctx context.Context, c Caller, family *Key, in p11obje
 			family.Name, name, c.Requester())
 	}
 
-	return o.service.Tenants.checkNodes(ctx, "lose the attributes of an object")
+	return nil
 }
 
 // fill turns a record into the record of an object.

@@ -20,7 +20,6 @@ import (
 	"chancery/kms"
 	"chancery/kms/blob"
 	"chancery/kms/tenant"
-	"chancery/test/fake/stub"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/kmstest"
 )
@@ -235,10 +234,6 @@ func refusesObjects(t *testing.T, f family) {
 	for _, key := range []string{"customers", f.create(maker, "t-no-object").Name, "customers/accepted"} {
 		expect.Error(t, "AES with "+key, errOf(f.Objects.Use(ctx, maker, cbc(key))), "not a PKCS #11 object of the kind")
 	}
-
-	config := f.Config
-	config.Nodes = stub.Nodes(func(context.Context) (int, error) { return 1, nil })
-	expect.Error(t, "an older node", errOf(kms.New(config).Objects.Create(ctx, maker, note)), "earlier version")
 
 	f.SetPolicies(kmstest.Policy("customers", strings.Replace(refusalPolicy, "{", `{"sealers": ["nobody"],`, 1)))
 	expect.Error(t, "a creator who may not encrypt", errOf(f.Objects.Create(ctx, maker, note)), "among its sealers")

@@ -54,7 +54,6 @@ type Config struct {
 	// Recoveries lists the entries at which the audit log went on from an older database, oldest first.
 	Recoveries func(context.Context) ([]uint64, error)
 	Dev        bool
-	Nodes      admin.Nodes // may be nil
 	Now        func() time.Time
 }
 

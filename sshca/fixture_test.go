@@ -116,7 +116,7 @@ func newFixture(t *testing.T) *fixture {
 	now := func() time.Time { return f.now }
 	policies := stub.Policies(func(context.Context) (*policy.Set, error) { return policy.NewSet(f.policy, f.rotation), nil })
 	invitations := devices.New(devices.Config{
-		Ledger: f.ledger, Storage: f.db.Invitations(), Now: now, Nodes: stub.Nodes(f.db.OlderNodes),
+		Ledger: f.ledger, Storage: f.db.Invitations(), Now: now,
 		Policies:    stub.Book{Policies: policies, Entry: &f.policy.Leaf},
 		Creators:    stub.Creators(func(context.Context, admin.Creator) (admin.Principal, error) { return registrar, nil }),
 		SSHResource: func(ctx context.Context, name string) rbac.Resource { return f.InvitationResource(ctx, name) },

@@ -127,9 +127,6 @@ func (s *Service) Import(ctx context.Context, by admin.Principal, list *krl.List
 	if err := mayRevokeAnything(by); err != nil {
 		return nil, err
 	}
-	if err := s.checkNodesKnowSSH(ctx); err != nil {
-		return nil, err
-	}
 
 	missing, err := s.cfg.Revocations.Missing(ctx, list)
 	if err != nil {

@@ -130,15 +130,6 @@ func (s *Service) checkNotKeyInUse(ctx context.Context, fingerprint string) erro
 	return nil
 }
 
-// checkNodesKnowSSH refuses while a node might not know the entry of a revocation. Once a key of an SSH CA exists, every node does,
-// and no later upgrade must hold up a revocation.
-func (s *Service) checkNodesKnowSSH(ctx context.Context) error {
-	if slices.ContainsFunc(s.cfg.Keys.Keys(), isOfSSH) {
-		return nil
-	}
-	return s.cfg.Invitations.CheckUpgraded(ctx)
-}
-
 // maxReason is in bytes: the 400 characters that the console takes, in any script.
 const maxReason = 1600
 
@@ -150,10 +141,6 @@ func (s *Service) revoke(ctx context.Context, by string, r Revocation, reason st
 	}
 	if earlier != nil {
 		return *earlier, nil
-	}
-
-	if err := s.checkNodesKnowSSH(ctx); err != nil {
-		return Revocation{}, err
 	}
 
 	r.At = s.cfg.Now().UTC().Truncate(time.Second)

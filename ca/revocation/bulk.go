@@ -69,7 +69,7 @@ func (rev *Revoker) checkBulk(ctx context.Context, r BulkRequest) (BulkRequest, 
 	if err := checkReason(r.Reason, false); err != nil {
 		return r, err
 	}
-	if err := rev.mayDate(ctx, r.Reason, r.Since); err != nil {
+	if err := CheckSince(r.Reason, r.Since, rev.cfg.Now()); err != nil {
 		return r, err
 	}
 

@@ -28,26 +28,6 @@ func CheckSince(reason ca.Reason, since, now time.Time) error {
 	return nil
 }
 
-// mayDate is [CheckSince] for a date that is about to be recorded. A node of an older version stops at such an entry.
-func (rev *Revoker) mayDate(ctx context.Context, reason ca.Reason, since time.Time) error {
-	if err := CheckSince(reason, since, rev.cfg.Now()); err != nil {
-		return err
-	}
-	if since.IsZero() || rev.cfg.Nodes == nil {
-		return nil
-	}
-
-	older, err := rev.cfg.Nodes.NodesBefore040(ctx)
-	if err != nil {
-		return fmt.Errorf("looking for nodes of an older version: %w", err)
-	}
-	if older > 0 {
-		return refusal.New(refusal.WrongState, "since", "an older version of Chancery runs on %d of the nodes, and cannot date a "+
-			"compromise; revoke without the date now, and add it once they are upgraded or stopped", older)
-	}
-	return nil
-}
-
 // CompromisedSince returns the date of the compromise that a CRL entry states, or the zero time.
 func CompromisedSince(e x509.RevocationListEntry) time.Time {
 	since := crlentry.InvalidityDate(e.Extensions)

@@ -208,6 +208,14 @@ func (pub *Publisher) reissueDue(ctx context.Context, inBackground bool) (next t
 			continue
 		}
 
+		if r.Shard == 0 && is.OpenShard() > 0 {
+			left, err := pub.leavesShardsToOlderNodes(ctx)
+			failed(is, err)
+			if left {
+				continue
+			}
+		}
+
 		wait := pub.batchDelay(is, r, pub.cfg.Now())
 		batching := inBackground && wait > 0
 		if batching && !pub.isUrgent(is, r) {
@@ -229,6 +237,20 @@ func (pub *Publisher) reissueDue(ctx context.Context, inBackground bool) (next t
 	}
 
 	return next, errors.Join(errs...)
+}
+
+// leavesShardsToOlderNodes reports whether a node of release 0.5.0 may be running. It takes an issuer's complete CRL for a forgery if the
+// issuer has shards. So it alone opens shards, and signs shard 0 of an issuer that has them, until it is upgraded.
+func (pub *Publisher) leavesShardsToOlderNodes(ctx context.Context) (bool, error) {
+	if pub.cfg.Nodes == nil {
+		return false, nil
+	}
+
+	older, err := pub.cfg.Nodes.OlderNodes(ctx)
+	if err != nil {
+		return true, fmt.Errorf("looking for nodes of an older version: %w", err)
+	}
+	return older > 0, nil
 }
 
 // isUrgent reports whether a CRL must not wait for more revocations: it is the shard's first, or the server is starting, or its time for
@@ -266,6 +288,9 @@ func (pub *Publisher) openNextShard(ctx context.Context, is *ca.Issuer) error {
 	}
 	if !full {
 		return nil
+	}
+	if left, err := pub.leavesShardsToOlderNodes(ctx); left {
+		return err
 	}
 
 	first, err := pub.cfg.Storage.CRLs.CRL(ctx, ca.CRLKey{Issuer: is.SPKI()}, false)

@@ -157,7 +157,7 @@ func (rev *Revoker) importEntry(
 	if !why.Replaces(state.Revoked) {
 		return false, nil
 	}
-	if err := rev.mayDate(ctx, why.Reason, why.Since); err != nil {
+	if err := CheckSince(why.Reason, why.Since, rev.cfg.Now()); err != nil {
 		return false, err
 	}
 	if dry {

@@ -109,7 +109,7 @@ func (rev *Revoker) Revoke(ctx context.Context, r Request) error {
 // The refusal [refusal.Unpublished] means that a revocation is recorded, now or before, but that no CRL can carry it. The refusal
 // [refusal.WrongState] means that the named certificate is revoked, but not all that it covers.
 func (rev *Revoker) RevokeListing(ctx context.Context, r Request) (also []*ca.Certificate, err error) {
-	if err := rev.mayDate(ctx, r.Reason, r.Since); err != nil {
+	if err := CheckSince(r.Reason, r.Since, rev.cfg.Now()); err != nil {
 		return nil, err
 	}
 

@@ -22,8 +22,7 @@ type Facts struct {
 	ACMEAccounts bool
 	ExternalKeys bool // ACME has external account keys that are not revoked
 	Accounts     []Account
-	Shards       bool // a CA has more than one CRL
-	Renewals     int  // unexpired certificates that have renewed themselves at the API
+	Renewals     int // unexpired certificates that have renewed themselves at the API
 }
 
 // Account is a credential of a service account that has not expired and is not revoked.
@@ -37,9 +36,8 @@ type Account struct {
 func Read(ctx context.Context, db *dbstore.DB) (f Facts, err error) {
 	const general = `SELECT (SELECT max(version_id) FROM goose_db_version),
 		EXISTS (SELECT 1 FROM acme_account), EXISTS (SELECT 1 FROM acme_binding WHERE revoked = 0),
-		(SELECT count(*) FROM certificate WHERE not_after > ? AND substr(requester, 1, 8) = 'renewal:'),
-		EXISTS (SELECT 1 FROM crl WHERE shard > 0)`
-	columns := []any{&f.Migration, &f.ACMEAccounts, &f.ExternalKeys, &f.Renewals, &f.Shards}
+		(SELECT count(*) FROM certificate WHERE not_after > ? AND substr(requester, 1, 8) = 'renewal:')`
+	columns := []any{&f.Migration, &f.ACMEAccounts, &f.ExternalKeys, &f.Renewals}
 	if err := db.One(ctx, columns, general, time.Now().Unix()); err != nil {
 		return f, err
 	}

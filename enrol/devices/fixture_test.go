@@ -61,11 +61,10 @@ type fixture struct {
 	ca     *catest.CA
 	config devices.Config
 
-	now        time.Time
-	policy     policy.Document
-	caller     admin.Principal // creates invitations, and holds apiToken
-	callerErr  error           // returned when the creator of an invitation is looked up
-	olderNodes int
+	now       time.Time
+	policy    policy.Document
+	caller    admin.Principal // creates invitations, and holds apiToken
+	callerErr error           // returned when the creator of an invitation is looked up
 
 	key     *ecdsa.PrivateKey
 	asks    x509.CertificateRequest
@@ -85,7 +84,6 @@ func newFixture(t *testing.T) *fixture {
 		Credentials: &credential.Checker{Inventory: f.ca.Authority.Inventory, Now: now},
 		Policies:    stub.Book{Policies: f.inForce, Entry: &f.policy.Leaf},
 		Creators:    stub.Creators(func(context.Context, admin.Creator) (admin.Principal, error) { return f.caller, f.callerErr }),
-		Nodes:       stub.Nodes(func(context.Context) (int, error) { return f.olderNodes, nil }),
 	}
 	f.Service = devices.New(f.config)
 	return f

@@ -271,9 +271,6 @@ func (s *Service) Create(
 	if lifetime < 0 || lifetime > MaxLifetime {
 		return Invited{}, refusal.New(refusal.Invalid, "lifetime", "an invitation lasts at most %s", period.Duration(MaxLifetime))
 	}
-	if err := s.CheckUpgraded(ctx); err != nil {
-		return Invited{}, err
-	}
 
 	password := rand.Text()
 	now := s.cfg.Now().UTC().Truncate(time.Second)
@@ -289,18 +286,6 @@ func (s *Service) Create(
 	}
 	i.Entry = entry.Index
 	return Invited{Invitation: i, Secret: password}, nil
-}
-
-// CheckUpgraded refuses while nodes run that would not know a new kind of entry.
-func (s *Service) CheckUpgraded(ctx context.Context) error {
-	older, err := s.cfg.Nodes.NodesBefore040(ctx)
-	if err != nil {
-		return err
-	}
-	if older > 0 {
-		return refusal.New(refusal.WrongState, "", "an older version of Chancery runs on %d of the nodes; upgrade or stop them", older)
-	}
-	return nil
 }
 
 func newID() string {

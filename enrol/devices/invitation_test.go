@@ -53,7 +53,6 @@ func TestInviteRefuses(t *testing.T) {
 		{"enroller", "lacks the role", func(f *fixture) { f.caller.Assignments[0].Role = rbac.Enroller }},
 		{"role for another issuer", "lacks the role", func(f *fixture) { f.caller.Assignments[0].Issuer = "limited" }},
 		{"role for another profile", "lacks the role", func(f *fixture) { f.caller.Assignments[0].Profile = "tls-server" }},
-		{"older node", "an older version", func(f *fixture) { f.olderNodes = 1 }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f := newFixture(t)

@@ -46,7 +46,6 @@ type Config struct {
 	Accounts    workload.ServiceAccounts
 	Creators    admin.Creators
 	Workloads   *workload.Service // keeps refusals for administrators
-	Nodes       admin.Nodes
 	// PrepareSCEP creates the key of the built-in provisioner if there is none; nil outside development.
 	PrepareSCEP func(context.Context) error
 	Intune      *intune.Client

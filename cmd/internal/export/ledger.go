@@ -22,7 +22,6 @@ import (
 	"chancery/audit/integrity"
 	"chancery/audit/witness"
 	"chancery/ca"
-	"chancery/ca/crlcache"
 	"chancery/cmd/internal/export/folder"
 	"chancery/dbstore/tables"
 	"chancery/hsmstore"
@@ -72,7 +71,6 @@ type Snapshot struct {
 	issuers      map[[32]byte]bool // issuers' certificates; true once an entry records it
 	intents      map[uint64]string // open intents of CRLs: their names
 	newKeys      []uint64          // the entries that generate checkpoint keys
-	Format       audit.Format      // the format that the entries and the layout need
 	Certificates uint64
 	LeftOut      []string
 }
@@ -194,15 +192,13 @@ func (e *Snapshot) preferCosigned(ctx context.Context, witnesses []*witness.Key,
 // and that it is complete after everything has. A crash in between leaves a folder that chancery-verify refuses and the next
 // export finishes.
 func (e *Snapshot) WriteLedger(ctx context.Context, dir string) error {
-	state := folder.Info{Version: 1, Origin: e.Origin, Ledger: hex.EncodeToString(e.id[:]), Size: e.Size, LeftOut: []string{}}
+	state := folder.Info{
+		Version: audit.NewestFormat, Whole: !e.WithoutArchive,
+		Origin: e.Origin, Ledger: hex.EncodeToString(e.id[:]), Size: e.Size, LeftOut: []string{},
+	}
 	continues := func(note string) (bool, error) { return audit.Continues(ctx, e.st, e.head, e.Origin, note) }
 	if err := folder.Check(dir, state, continues); err != nil {
 		return err
-	}
-
-	e.Format = audit.Format1
-	if e.WithoutArchive {
-		e.Format = audit.Format2
 	}
 
 	x := folder.Tree{Dir: dir, Temporary: e.temporary}
@@ -212,15 +208,13 @@ func (e *Snapshot) WriteLedger(ctx context.Context, dir string) error {
 
 	for _, step := range []func(context.Context, folder.Tree) error{
 		e.wantIssuers, e.skipArchive, e.bundles, e.tiles, e.writeCertificates, e.writeOrphans, e.writeRecords, e.writeOpenings,
-		e.writeIssuers, e.writeUserList, e.writeCheckpoints, e.writeNoSegments,
+		e.writeIssuers, e.writeUserList, e.writeCheckpoints,
 	} {
 		if err := step(ctx, x); err != nil {
 			return err
 		}
 	}
 
-	state.Version = e.Format
-	state.Whole = e.Format > audit.Format1 && !e.WithoutArchive
 	state.Made = time.Now().UTC().Format(time.RFC3339)
 	state.LeftOut = append(state.LeftOut, e.LeftOut...)
 	return x.Complete(state)
@@ -256,15 +250,6 @@ func (e *Snapshot) skipArchive(ctx context.Context, x folder.Tree) (err error) {
 	}
 
 	return x.Put("chancery/archived", list)
-}
-
-// writeNoSegments writes an empty list of archive segments. To chancery-verify 0.3.0, version 2 means that the export leaves out what is
-// archived. With this list, and any folder as its --archive, it verifies an export that leaves out nothing.
-func (e *Snapshot) writeNoSegments(_ context.Context, x folder.Tree) error {
-	if e.WithoutArchive || e.Format != audit.Format2 {
-		return nil
-	}
-	return x.Put("chancery/archived", nil)
 }
 
 // bundles writes the entries and the hash tiles of level 0.
@@ -362,14 +347,12 @@ func unreadable(index uint64, err error) error {
 	return fmt.Errorf("%w: entry %d: %w", audit.ErrTampered, index, err)
 }
 
-// scanEntry finds in an entry what decides the export's version, and which issuers and CRLs are exported.
+// scanEntry finds in an entry which checkpoint keys, issuers and CRLs are exported.
 func (e *Snapshot) scanEntry(raw []byte, index uint64) error {
 	l, err := audit.DecodeKnown(raw)
 	if err != nil {
 		return unreadable(index, err)
 	}
-
-	e.Format = max(e.Format, l.Format())
 
 	if purpose, _ := l.Uint(audit.TagPurpose); l.Op == audit.OpKeyGenerate && audit.Purpose(purpose) == audit.PurposeCheckpoint {
 		e.newKeys = append(e.newKeys, index)
@@ -556,14 +539,6 @@ func (e *Snapshot) writeIssuers(ctx context.Context, x folder.Tree) error {
 				if err := record(w, nil, der); err != nil {
 					return err
 				}
-
-				// Earlier verifiers take the CRL of a whole issuer for a forgery if there are shards beside it.
-				hasShards := slices.ContainsFunc(all, func(other integrity.CRLRow) bool {
-					return other.Issuer == r.Issuer && other.Shard > 0
-				})
-				if hasShards && !(&crlcache.CRL{DER: der}).HasScope() {
-					e.Format = max(e.Format, audit.Format5)
-				}
 			} else if name := nameOfCRL(r.Issuer, r.Shard, r.Delta); e.withCRL[name] {
 				e.LeftOut = append(e.LeftOut, name)
 			}
@@ -613,11 +588,6 @@ func (e *Snapshot) writeUserList(ctx context.Context, x folder.Tree) error {
 			break
 		}
 		out.Changes = append(out.Changes, change{c.UserList, signedApproval{c.SignedApproval.Proposal, c.SignedApproval.Votes}, c.Leaf})
-
-		// A restored audit log has no entries for the changes of its predecessor, so these do not show its format.
-		if wasMerged := c.SignedApproval.UserList.Version+1 != c.UserList.Version; wasMerged {
-			e.Format = max(e.Format, audit.Format3)
-		}
 	}
 
 	return x.JSON("chancery/roster.json", out)

@@ -37,9 +37,6 @@ func (s *servingCA) buildApprovals(ctx context.Context) error {
 	cfg.RequesterWithdrawn = s.serviceAccounts.RequesterWithdrawn
 	cfg.HoldStoppedNode = s.db.HoldStoppedNode
 	cfg.Nodes = s.db
-	cfg.CheckOlderNodes = func(ctx context.Context, action string, parameters []byte) error {
-		return requests.CheckOlderNodes(ctx, s.db, action, parameters)
-	}
 	if s.shortcuts != nil && s.shortcuts.approveAll {
 		cfg.Proposed = func(ctx context.Context, id string) { s.shortcuts.approveOrWarn(ctx, id) }
 	}

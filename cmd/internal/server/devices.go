@@ -29,7 +29,7 @@ func (s *servingCA) buildDevices(context.Context) (servedFeature, error) {
 		},
 		CA: s.authority, Revoker: s.revoker, Ledger: s.ledger, Storage: s.db.Invitations(), Policies: s.policies,
 		Credentials: s.credentials, Creators: s.workloads,
-		Accounts: s.serviceAccounts, Workloads: s.workloads, Nodes: s.db, Intune: s.outbound.intune,
+		Accounts: s.serviceAccounts, Workloads: s.workloads, Intune: s.outbound.intune,
 		ESTBase: strings.TrimSuffix(s.estBase(), "/"), SCEPBase: strings.TrimSuffix(s.cfg.PublicHTTPURL, "/"),
 		ESTListener: s.hasESTListener(), Dev: s.dev, Now: time.Now, Log: s.log,
 	}

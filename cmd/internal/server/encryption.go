@@ -28,7 +28,6 @@ func (s *openCA) newEncryption() *kms.Service {
 		Recoveries: s.db.Recoveries,
 		Dev:        s.dev,
 		Now:        time.Now,
-		Nodes:      s.db,
 	})
 }
 

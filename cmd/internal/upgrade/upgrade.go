@@ -142,6 +142,9 @@ func (c *check) from030() {
 }
 
 func (c *check) from040() {
+	add(&c.Before, !strings.HasPrefix(c.cfg.Database, "sqlite:"),
+		"Stop all nodes before you upgrade the first, because a rolling upgrade works only from 0.5.0")
+
 	hasLogins := c.Policies["login"] && c.features.Has(feature.Signing)
 	add(&c.Before, hasLogins && !c.features.Has(feature.Vault),
 		"Review chancery workload list, because CI logins for signing now work even though the feature vault is off")
@@ -154,8 +157,6 @@ func (c *check) from040() {
 }
 
 func (c *check) from050() {
-	add(&c.Before, c.Shards && !strings.HasPrefix(c.cfg.Database, "sqlite:"),
-		"Stop all nodes before you upgrade the first, because older nodes reject the complete CRL of a CA with shards")
 	add(&c.Before, c.signsFiles(), "Check that pipelines which run verify can reach the CRLs, and that folders have no unsigned files")
 	add(&c.Before, c.Renewals > 0, "Hosts renew with chancery cert renew (certificates: %d). A host stops renewing if the "+
 		"requester of its first certificate has lost access, or if one of its certificates is revoked. "+

@@ -36,7 +36,7 @@ func TestStepsDependOnWhatTheCAUses(t *testing.T) {
 		"build machines": func(c *check) { c.Purposes = map[audit.Purpose]bool{audit.PurposeCode: true} },
 		"server/names":   func(c *check) { c.Policies = map[string]bool{"server/names": true} },
 		"cert renew":     func(c *check) { c.Renewals = 1 },
-		"Stop all nodes": func(c *check) { c.Shards, c.cfg.Database = true, "postgres://db" },
+		"Stop all nodes": func(c *check) { c.cfg.Database = "postgres://db" },
 		"do not renew":   func(c *check) { c.ACMEAccounts = true },
 	} {
 		plan := stepsOf(281, use)

@@ -22,7 +22,7 @@ func (f UserLists) UserLists(ctx context.Context) (admin.History, error) { retur
 // Nodes implements [admin.Nodes].
 type Nodes func(ctx context.Context) (int, error)
 
-func (f Nodes) NodesBefore040(ctx context.Context) (int, error) { return f(ctx) }
+func (f Nodes) OlderNodes(ctx context.Context) (int, error) { return f(ctx) }
 
 // Creators implements [admin.Creators].
 type Creators func(ctx context.Context, c admin.Creator) (admin.Principal, error)

@@ -19,7 +19,7 @@ const (
 // Info is chancery/export.json.
 type Info struct {
 	Version  audit.Format `json:"version"`
-	Whole    bool         `json:"whole,omitempty"` // nothing is left to the archive, which goes without saying in version 1
+	Whole    bool         `json:"whole,omitempty"` // nothing is left to the archive
 	Origin   string       `json:"origin"`
 	Ledger   string       `json:"ledger"`
 	Size     uint64       `json:"size"`

@@ -66,7 +66,7 @@ func Unpack(ctx context.Context, sent fs.FS, dir string) error {
 // checkSent verifies an export that is to replace an earlier export. A server could otherwise send the true hashes with other entries, or
 // with a checkpoint that nobody has signed, and so destroy what was kept.
 func checkSent(sent fs.FS, state Info) error {
-	if state.Version > audit.Format1 && !state.Whole {
+	if !state.Whole {
 		return errors.New("an export without the archive cannot be verified here, so it cannot replace an existing export; " +
 			"name another folder")
 	}
