@@ -17,7 +17,6 @@ const (
 	ByOfficer        PrincipalKind = "officer"     // a person on the user list, with a passkey
 	ByServiceAccount PrincipalKind = "machine"     // an API token or a client certificate
 	ByOIDC           PrincipalKind = "oidc"        // a person whom an OpenID provider vouches for; never votes
-	ByWorkload       PrincipalKind = "workload"    // a build for which its CI system vouches; only signs
 	ByLogin          PrincipalKind = "login"       // a pod or job that has a role of a login policy
 )
 
@@ -154,7 +153,7 @@ func (p Principal) Requester() string {
 			return "machine:" + p.Name + "/" + p.Owner
 		}
 		return "machine:" + p.Name
-	case ByOIDC, ByWorkload: // a workload's name begins with the host of its issuer
+	case ByOIDC:
 		return "oidc:" + p.Name
 	case ByLogin:
 		return "login:" + p.Name

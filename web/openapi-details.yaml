@@ -655,7 +655,7 @@ paths:
     post:
       tags: [documents]
       description: |
-        Token exchange (RFC 8693). A login says which jobs get in, or the older setting `signing.workloads`. The response's token
+        Token exchange (RFC 8693). A login says which jobs get in. The response's token
         lasts at most ten minutes, and can only sign.
       requestBody:
         required: true

@@ -48,7 +48,7 @@ func TestRetiredAdminTokenAndItsChildrenAreDenied(t *testing.T) {
 	retired := false
 	c.Config.AdminToken = func(token string) bool { return token == "admin" }
 	c.Config.TokenOver = func(context.Context) (bool, error) { return retired, nil }
-	c.Service = must(workload.New(c.Config))
+	c.Service = workload.New(c.Config)
 	parent := must(c.Authenticate(t.Context(), "admin"))
 	child := must(c.Child(t.Context(), parent, workload.Child{}))
 
@@ -61,7 +61,7 @@ func TestTokenIsDeniedOnceItsCertificateIsRevoked(t *testing.T) {
 	c := newCluster(t)
 	trusted := true
 	c.Config.Trusted = func(context.Context, []byte) (bool, error) { return trusted, nil }
-	c.Service = must(workload.New(c.Config))
+	c.Service = workload.New(c.Config)
 	c.SetLogins(map[string]string{"cert": `{"method": "cert"}`})
 
 	expires := time.Now().Add(time.Hour)

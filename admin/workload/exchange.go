@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"chancery/admin/oidc"
 	"chancery/api/rbac"
@@ -13,11 +14,13 @@ import (
 	"chancery/internal/period"
 )
 
-// Exchange gives a CI job a token that can only sign, for at most [BuildLifetime]. The same ID token can be exchanged again until it
+// JobLifetime is how long a token of [Service.Exchange] lasts at most. It cannot be renewed.
+const JobLifetime = 10 * time.Minute
+
+// Exchange gives a CI job a token that can only sign, for at most [JobLifetime]. The same ID token can be exchanged again until it
 // expires: GitLab gives a job only one, and a job signs more than one file.
 //
-// choice is LOGIN or LOGIN/ROLE. If it is empty, the setting signing.workloads comes first, so that a job which it admits keeps its name
-// in policies. Otherwise the job gets the one role of a login that admits it and may sign.
+// choice is LOGIN or LOGIN/ROLE. If it is empty, the job gets the one role of a login that admits it and may sign.
 //
 // Errors: *Denial, *oidc.TokenError, oidc.ErrUnavailable, and errors from the storage.
 func (s *Service) Exchange(ctx context.Context, token, choice string) (*Token, error) {
@@ -29,13 +32,6 @@ func (s *Service) Exchange(ctx context.Context, token, choice string) (*Token, e
 	candidates, err := s.signingRoles(ctx, issuer, choice)
 	if err != nil {
 		return nil, err
-	}
-
-	if s.builders[issuer] != nil && choice == "" {
-		made, err := s.exchangeBySetting(ctx, issuer, token)
-		if _, refused := errors.AsType[*oidc.TokenError](err); !refused || len(candidates) == 0 {
-			return made, err
-		}
 	}
 
 	switch {
@@ -124,7 +120,7 @@ func (s *Service) exchangeByLogin(ctx context.Context, candidates []loginRole, t
 	r := admitted[0]
 	holder.Login = r.login.Name
 	holder.Roles = roleTexts(r.signerRoles())
-	lifetime := min(r.login.Roles[r.name].TTL, period.Duration(BuildLifetime))
+	lifetime := min(r.login.Roles[r.name].TTL, period.Duration(JobLifetime))
 	return s.issueFirst(ctx, holder, Lifetimes{TTL: lifetime, MaxTTL: lifetime})
 }
 

@@ -64,24 +64,6 @@ func TestExchangeAmongSeveralLogins(t *testing.T) {
 	expect.Error(t, "Exchange for a branch", err, "no login admits this job")
 }
 
-// A job that the setting admits keeps the name that policies know it by, until it names its login.
-func TestSettingComesBeforeLogins(t *testing.T) {
-	i := idp.New(t)
-	job(i)
-	claims := map[string][]string{"repository": {"example/app"}}
-	f := logintest.New(t, workload.Build{Issuer: i.URL, Audience: audience, Claims: claims, Roles: release})
-	f.SetLogins(map[string]string{"app": signingLogin(i, "example/app"), "lib": signingLogin(i, "example/lib")})
-	kind := func(choice string) string {
-		name, _, _ := strings.Cut(must(f.Exchange(t.Context(), i.Token(), choice)).Requester(), ":")
-		return name
-	}
-
-	expect.Equal(t, "without a choice", kind(""), "oidc")
-	expect.Equal(t, "with a choice", kind("app"), "login")
-	i.Claims["repository"] = "example/lib"
-	expect.Equal(t, "a job that the setting lacks", kind(""), "login")
-}
-
 func TestExchangeWithoutVaultAPI(t *testing.T) {
 	i := idp.New(t)
 	job(i)
@@ -89,7 +71,7 @@ func TestExchangeWithoutVaultAPI(t *testing.T) {
 	f.SetLogins(map[string]string{"app": signingLogin(i, "example/app")})
 	f.Config.OnlyJobs = true
 
-	_, err := must(workload.New(f.Config)).Exchange(t.Context(), i.Token(), "app")
+	_, err := workload.New(f.Config).Exchange(t.Context(), i.Token(), "app")
 	expect.ErrorIs(t, "Exchange", err, nil)
 }
 

@@ -87,10 +87,10 @@ func TestOnlyConfiguredKindsOfTokensExist(t *testing.T) {
 		change map[string]any
 		reason string
 	}{
-		"a build without signing.workloads": {map[string]any{"k": admin.ByWorkload, "l": "", "r": []string{"signer"}}, "configuration"},
-		"a pod without a login":             {map[string]any{"l": ""}, "configuration"},
-		"a role that the login lacks":       {map[string]any{"r": []string{"registration-officer"}}, "login or role"},
-		"a person":                          {map[string]any{"k": admin.ByOfficer, "l": ""}, "configuration"},
+		"a job without a login":       {map[string]any{"k": admin.ByLogin, "l": "", "r": []string{"signer"}}, "configuration"},
+		"a pod without a login":       {map[string]any{"l": ""}, "configuration"},
+		"a role that the login lacks": {map[string]any{"r": []string{"registration-officer"}}, "login or role"},
+		"a person":                    {map[string]any{"k": admin.ByOfficer, "l": ""}, "configuration"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			content := contentOf(genuine.Text)

@@ -51,7 +51,7 @@ func (c *cluster) logIn() (*workload.Token, error) {
 
 func (c *cluster) expect(what string, token *workload.Token, works bool) {
 	c.t.Helper()
-	otherNode := must(workload.New(c.Config))
+	otherNode := workload.New(c.Config)
 	_, err := otherNode.Authenticate(c.t.Context(), token.Text)
 	_, denied := errors.AsType[*workload.Denial](err)
 	switch {
@@ -173,7 +173,7 @@ func TestAnIssuerThatHangsStopsNoLogin(t *testing.T) {
 	c := newCluster(t)
 	network := &hanging{end: t.Context().Done()}
 	c.Config.Client = func(*x509.CertPool) *http.Client { return &http.Client{Transport: network} }
-	c.Service = must(workload.New(c.Config))
+	c.Service = workload.New(c.Config)
 	must(c.logIn())
 	network.Store(true)
 	c.Ahead = 30 * time.Minute

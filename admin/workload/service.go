@@ -2,7 +2,7 @@
 //
 // A [Login] is a policy. It names a method, and for Kubernetes and other issuers of JWTs it lists the roles that their pods and
 // jobs get. The methods AppRole and client certificate authenticate a service account instead. A CI job that signs need not know its
-// login, which [Service.Exchange] finds; that also serves the older setting signing.workloads ([Build]).
+// login, which [Service.Exchange] finds.
 //
 // A token carries its holder and roles under a MAC. If the key of that MAC comes from the HSMs, a login writes nothing. Otherwise the login
 // records the token's hash, so that a copy of the database is not enough to forge a token (see [Secret]). A renewal or a revocation is a
@@ -20,7 +20,6 @@ import (
 	"time"
 
 	"chancery/admin"
-	"chancery/admin/oidc"
 	"chancery/admin/policy"
 	"chancery/audit"
 	"chancery/internal/ratelimit"
@@ -62,7 +61,6 @@ type Config struct {
 	// Trusted reports whether a certificate of this CA is still good for a login.
 	Trusted func(ctx context.Context, der []byte) (bool, error)
 
-	Builds    []Build
 	OnlyJobs  bool                                    // Vault's API is off, so only [Service.Exchange] uses logins
 	Audiences []string                                // for logins that name none
 	Client    func(roots *x509.CertPool) *http.Client // to fetch keys
@@ -72,20 +70,13 @@ type Config struct {
 
 // Service logs programs in.
 type Service struct {
-	cfg      Config
-	builders map[string]*oidc.Issuer // by the issuer's name
-	records  ratelimit.Budget
+	cfg     Config
+	records ratelimit.Budget
 
 	mu     sync.Mutex
 	set    *policy.Set
 	logins []*Login // as read from that set of policies
 }
 
-// New checks the builds. Issuers are asked for their keys when their first token comes.
-func New(cfg Config) (*Service, error) {
-	s := &Service{cfg: cfg, builders: map[string]*oidc.Issuer{}}
-	if err := s.trustBuilders(); err != nil {
-		return nil, err
-	}
-	return s, nil
-}
+// New returns the service. Issuers are asked for their keys when their first token comes.
+func New(cfg Config) *Service { return &Service{cfg: cfg} }

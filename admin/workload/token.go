@@ -200,7 +200,6 @@ func (s *Service) checkOrigin(ctx context.Context, t *Token) (err error) {
 	}
 
 	fromLoginInForce := c.Kind == admin.ByLogin && c.Login != ""
-	fromConfiguredBuild := c.Kind == admin.ByWorkload && s.buildsMayHave(c.Roles)
 	switch {
 	case c.Kind == admin.ByServiceAccount:
 		// The token has only the roles that it was issued with and that the account still has.
@@ -208,7 +207,7 @@ func (s *Service) checkOrigin(ctx context.Context, t *Token) (err error) {
 		t.Assignments = c.narrow(t.Assignments)
 	case c.Kind == admin.ByAdminToken:
 		t.Principal, err = s.adminToken(ctx)
-	case fromLoginInForce, fromConfiguredBuild:
+	case fromLoginInForce:
 		t.Principal, err = c.programPrincipal()
 	default:
 		return deny("the server's configuration no longer allows this token; log in again")
@@ -252,15 +251,6 @@ func (s *Service) checkLogin(ctx context.Context, c content) (path string, err e
 	return "", deny("officers have changed or removed the login or role that gave the token; log in again")
 }
 
-// buildsMayHave reports whether the setting signing.workloads exists, and gives all of some roles.
-func (s *Service) buildsMayHave(roles []string) bool {
-	var given []rbac.Assignment
-	for _, b := range s.cfg.Builds {
-		given = append(given, b.Roles...)
-	}
-	return len(given) > 0 && s.gives(given, roles)
-}
-
 // gives reports whether some assignments include all the roles of a token. A child may name the successor of an issuer.
 func (s *Service) gives(given []rbac.Assignment, roles []string) bool {
 	texts := roleTexts(admin.Principal{Assignments: given}.Following(s.cfg.Lineage).Assignments)
@@ -298,7 +288,7 @@ func (c content) programPrincipal() (admin.Principal, error) {
 		who.Assignments = append(who.Assignments, a)
 	}
 
-	isProgram := c.Kind == admin.ByLogin || c.Kind == admin.ByWorkload
+	isProgram := c.Kind == admin.ByLogin
 	hasOnlyProgramRoles := admin.CheckProgramRoles(who.Assignments) == nil
 	if !isProgram || !hasOnlyProgramRoles {
 		return admin.Principal{}, admin.ErrUnknownServiceAccount

@@ -71,7 +71,7 @@ func TestEachCallerGetsHalfOfWhatTheOthersLeave(t *testing.T) {
 		{"the pods of one service account", func(int) admin.Principal { return pod("web", "cart") }, 16},
 		{"ever new service accounts of that role", func(n int) admin.Principal { return pod("web", fmt.Sprint(n)) }, 16},
 		{"ever new builds of a CI system", func(n int) admin.Principal {
-			return admin.Principal{Kind: admin.ByWorkload, Name: fmt.Sprint("ci.example/branch-", n)}
+			return admin.Principal{Kind: admin.ByLogin, Name: fmt.Sprint("ci/sign/branch-", n)}
 		}, 16},
 		{"a newcomer", func(int) admin.Principal { return account("release") }, 8},
 	} {

@@ -83,19 +83,17 @@ func Refused(err error) bool { return clienterror.For(err).Class == clienterror.
 type holder struct {
 	// group is what officers have given access to: a user, a service account, a role of a login, or a CI system.
 	group string
-	// member tells the requesters of a role or a CI system apart. It is empty in a group of one.
+	// member tells the requesters of a role apart. It is empty in a group of one.
 	member string
 }
 
 func holderOf(p admin.Principal) holder {
-	switch p.Kind {
-	case admin.ByLogin: // its name is LOGIN/ROLE/SUBJECT
-		login, rest, _ := strings.Cut(p.Name, "/")
-		role, _, _ := strings.Cut(rest, "/")
-		return holder{group: "login:" + login + "/" + role, member: p.Requester()}
-	case admin.ByWorkload: // its name begins with the host of its issuer
-		host, _, _ := strings.Cut(p.Name, "/")
-		return holder{group: "workload:" + host, member: p.Requester()}
+	if p.Kind != admin.ByLogin {
+		return holder{group: p.Requester()}
 	}
-	return holder{group: p.Requester()}
+
+	// Its name is LOGIN/ROLE/SUBJECT.
+	login, rest, _ := strings.Cut(p.Name, "/")
+	role, _, _ := strings.Cut(rest, "/")
+	return holder{group: "login:" + login + "/" + role, member: p.Requester()}
 }

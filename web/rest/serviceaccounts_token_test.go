@@ -7,8 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/admin/workload"
-	"chancery/api/rbac"
 	"chancery/signing"
 	"chancery/test/fake/idp"
 	"chancery/test/kit/expect"
@@ -32,17 +30,13 @@ func TestWorkloadSigns(t *testing.T) {
 	i := idp.New(t)
 	i.Claims = map[string]any{"aud": PublicURL, "sub": "repo:example/app", "repository": "example/app"}
 
-	rules := []workload.Build{
-		{
-			Issuer: i.URL, Audience: PublicURL, Claims: map[string][]string{"repository": {"example/*"}},
-			Roles: []rbac.Assignment{{Role: rbac.Signer, Key: "document"}},
-		},
-	}
+	logins := logintest.New(t)
+	logins.SetLogins(map[string]string{"ci": fmt.Sprintf(`{"method": "jwt", "issuer": %q, "audiences": [%q],
+		"roles": {"sign": {"claims": {"repository": ["example/*"]}, "grants": ["signer,key=document"]}}}`, i.URL, PublicURL)})
 
-	w := logintest.New(t, rules...).Service
 	var order signing.Order
 	f := NewFixture(t, func(c *Parts) {
-		c.Workloads, c.Files = w, heard{c.Files.(FakeFiles), &order}
+		c.Workloads, c.Files = logins.Service, heard{c.Files.(FakeFiles), &order}
 	})
 	form := url.Values{
 		"grant_type": {ExchangeGrant}, "subject_token": {i.Token()},

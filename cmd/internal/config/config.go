@@ -240,13 +240,7 @@ type Config struct {
 	//	        to: [pay@example.internal]
 	Notices NotificationsConfig `yaml:"notices,omitempty"`
 
-	// Signing configures timestamps, uploads and CI jobs that may sign. See docs/signing/keys.md.
-	//
-	//	signing:
-	//	  workloads:
-	//	    - issuer: https://token.actions.githubusercontent.com
-	//	      claims: {repository: [example/app], ref: ["refs/tags/*"]}
-	//	      roles: ["signer,key=release"]
+	// Signing configures timestamps and uploads. See docs/signing/keys.md.
 	Signing SigningConfig `yaml:"signing,omitempty"`
 
 	// Encryption configures encryption.

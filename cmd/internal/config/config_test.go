@@ -237,13 +237,6 @@ func TestAttack_CFG_01_BadConfigurationOrOpenSecret(t *testing.T) {
 	}
 }
 
-// Builds that ask for tokens name the CA's address as audience, in files of their own.
-func TestAudiences(t *testing.T) {
-	c := Config{PublicURL: "https://new.lab", EarlierURLs: []string{"https://old.lab"}}
-	expect.Equal(t, "the default audiences", c.Audiences(WorkloadConfig{}), []string{"https://new.lab", "https://old.lab"})
-	expect.Equal(t, "the audiences when one is set", c.Audiences(WorkloadConfig{Audience: "ca"}), []string{"ca"})
-}
-
 // systemd hands the server a copy of each file in the folder of credentials. A SO PIN that is there is refused, although root
 // alone can read the file itself (P5).
 func TestHandedSOPIN(t *testing.T) {

@@ -3,6 +3,8 @@ package config
 import (
 	"crypto/x509"
 	"fmt"
+
+	"chancery/internal/exit"
 )
 
 // SigningConfig configures file signing.
@@ -15,8 +17,8 @@ type SigningConfig struct {
 	// TSARate is the number of timestamps per second that `/tsa` gives to all anonymous clients together. Default: `50`.
 	TSARate int `yaml:"tsa_rate,omitempty"`
 
-	// Workloads lists CI jobs that sign without a stored secret, because their CI system gives them an ID token.
-	Workloads []WorkloadConfig `yaml:"workloads,omitempty"`
+	// Workloads is refused by a server, because only a `login` policy can admit CI jobs. A backup that has this setting can be restored.
+	Workloads []any `yaml:"workloads,omitempty"`
 
 	// AllowNetworks lists the special-purpose networks, such as loopback or link-local, in which CI systems, the identity providers of
 	// logins, outside timestamp services and the CRLs of other CAs may be.
@@ -30,22 +32,13 @@ type SigningConfig struct {
 	MaxFile int64 `yaml:"max_file,omitempty"`
 }
 
-// WorkloadConfig is the claims that a CI system's token must have, and what it grants.
-type WorkloadConfig struct {
-	// Issuer is the issuer URL in the CI system's tokens.
-	Issuer string `yaml:"issuer"`
-
-	// Audience is the audience that the token must have. By default it is `public_url` or one of `earlier_urls`.
-	Audience string `yaml:"audience,omitempty"`
-
-	// Claims lists the allowed values of each claim. A final `*` matches any ending.
-	Claims map[string][]string `yaml:"claims"`
-
-	// Glob makes each `*` in `claims` match any text, and not only a final one.
-	Glob bool `yaml:"glob,omitempty"`
-
-	// Roles lists the roles that such a job gets.
-	Roles []string `yaml:"roles"`
+// CheckNoWorkloads refuses signing.workloads. Reading a configuration does not, so that a recovery can use the one in an older backup.
+func (c *SigningConfig) CheckNoWorkloads() error {
+	if len(c.Workloads) == 0 {
+		return nil
+	}
+	return exit.Errorf(exit.Config, "config: signing.workloads is not supported, because it admits CI jobs without the officers' approval; "+
+		"remove it, and give each job a login with chancery connect NAME --for github or --for gitlab; see docs/tutorials/signing-in-ci.md")
 }
 
 func (c *SigningConfig) check() error {
@@ -75,13 +68,4 @@ func (c *SigningConfig) MaxFileBytes() int64 {
 		return 2 << 30
 	}
 	return c.MaxFile << 20
-}
-
-// Audiences returns the accepted audiences of a workload's tokens. Builds have the CA's address in their own files, so a
-// previous address that still leads here is accepted too.
-func (c *Config) Audiences(w WorkloadConfig) []string {
-	if w.Audience != "" {
-		return []string{w.Audience}
-	}
-	return append([]string{c.PublicURL}, c.EarlierURLs...)
 }

@@ -2,7 +2,6 @@ package server
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -10,7 +9,6 @@ import (
 	"strings"
 
 	"chancery/acme/validation"
-	"chancery/admin/workload"
 	"chancery/cmd/internal/config"
 	"chancery/hsmstore"
 	"chancery/internal/exit"
@@ -54,27 +52,14 @@ func checkServices(cfg *config.Config, isDev bool) error {
 	_, badDestination := cfg.BackupDestinations(network)
 	_, badEnrol := config.Guard(network, "enrol.allow_networks", cfg.Enrol.AllowNetworks)
 	_, badLedger := config.Guard(network, "ledger.allow_networks", cfg.Ledger.AllowNetworks)
-	if err := errors.Join(n.acmeNames().Check(), badValidation, badDestination, badEnrol, badLedger); err != nil {
+	_, badSigning := config.Guard(network, "signing.allow_networks", cfg.Signing.AllowNetworks)
+	if err := errors.Join(n.acmeNames().Check(), badValidation, badDestination, badEnrol, badLedger, badSigning); err != nil {
 		return err
 	}
 	if err := cfg.CheckOIDC(network, isDev); err != nil {
 		return err
 	}
-
-	stamps, err := config.Guard(network, "signing.allow_networks", cfg.Signing.AllowNetworks)
-	if err != nil {
-		return err
-	}
-	builds, err := buildRules(cfg)
-	if err != nil {
-		return err
-	}
-
-	o := &outbound{stamps: stamps}
-	if _, err := workload.New(workload.Config{Builds: builds, Client: o.issuerClient, Loopback: isDev}); err != nil {
-		return fmt.Errorf("signing.%w", err)
-	}
-	return nil
+	return cfg.Signing.CheckNoWorkloads()
 }
 
 // CheckMachine finds what the settings name, and this machine lacks or has in an unusable state. It may switch to the server's user.

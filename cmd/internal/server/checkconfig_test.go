@@ -35,7 +35,7 @@ func TestCheckSettingsRefusesWhatAServerWould(t *testing.T) {
 		"resolver":              {good, "acme: {validation: {resolvers: [dns]}}", "is not a host:port"},
 		"network":               {good, "signing: {allow_networks: [intranet]}", "signing.allow_networks"},
 		"OIDC role":             {good, fmt.Sprintf(oidc, "boss"), "oidc.roles.pki"},
-		"workload":              {good, "signing: {workloads: [{issuer: 'https://ci.example', roles: [signer]}]}", "signing.workloads[0]"},
+		"workload":              {good, "signing: {workloads: [{issuer: 'https://ci.example', roles: [signer]}]}", "chancery connect"},
 	} {
 		cfg, err := loadSettings(t, c.members, c.more)
 		if err == nil {

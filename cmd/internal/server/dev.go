@@ -81,7 +81,7 @@ func (d *DevCA) Run(ctx context.Context, o Options) error {
 	if err != nil {
 		return err
 	}
-	if err := cfg.Check(); err != nil {
+	if err := errors.Join(cfg.Check(), cfg.Signing.CheckNoWorkloads()); err != nil {
 		return err
 	}
 	if err := checkSoftHSM(cfg); err != nil { // the next start must look for the module again

@@ -13,11 +13,8 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/workload"
-	"chancery/api/rbac"
 	"chancery/ca/credential"
-	"chancery/cmd/internal/config"
 	"chancery/feature"
-	"chancery/internal/exit"
 )
 
 // buildAccounts builds what tells which program is calling: service accounts, and the short tokens of logins and builds.
@@ -64,38 +61,20 @@ func (s *servingCA) newWorkloads(ctx context.Context) (*workload.Service, error)
 		return nil, err
 	}
 
-	builds, err := buildRules(s.cfg)
-	if err != nil {
-		return nil, err
-	}
-	if !s.on.Has(feature.Signing) { // builds only sign, so no issuer of their tokens is asked for its keys
-		builds = nil
-	}
-	for _, b := range builds {
-		for _, mistake := range b.Mistakes() {
-			s.log.Warn("a rule of signing.workloads admits no build", "issuer", b.Issuer, "err", mistake)
-		}
-	}
-
 	adminToken, err := s.isAdminToken(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	out, err := workload.New(workload.Config{
+	return workload.New(workload.Config{
 		Ledger: s.ledger, Storage: s.db.Logins(), ServiceAccounts: s.serviceAccounts, Lineage: s.authority.Registry,
 		Policies: s.policies, AdminToken: adminToken, TokenOver: s.adminTokenRefused,
-		Trusted: s.credentials.MayLogIn,
-		Secret:  func(ctx context.Context) (workload.Secret, error) { return s.tokenSecret(ctx, stored) },
-		Builds:  builds, Audiences: append([]string{s.cfg.PublicURL}, s.cfg.EarlierURLs...),
-		Client:   s.outbound.issuerClient,
-		Loopback: s.dev, Now: time.Now, OnlyJobs: !s.on.Has(feature.Vault),
-	})
-	if err != nil {
-		return nil, exit.Errorf(exit.Config, "config: signing.%w", err)
-	}
-
-	return out, nil
+		Trusted:   s.credentials.MayLogIn,
+		Secret:    func(ctx context.Context) (workload.Secret, error) { return s.tokenSecret(ctx, stored) },
+		Audiences: append([]string{s.cfg.PublicURL}, s.cfg.EarlierURLs...),
+		Client:    s.outbound.issuerClient,
+		Loopback:  s.dev, Now: time.Now, OnlyJobs: !s.on.Has(feature.Vault),
+	}), nil
 }
 
 // tokenSecret returns the key of short tokens. It also depends on what the HSMs derive, if they have a usable key for that.
@@ -129,29 +108,4 @@ func (o *outbound) issuerClient(roots *x509.CertPool) *http.Client {
 		guard.Roots = roots
 	}
 	return guard.Client(4 * time.Second)
-}
-
-// buildRules returns the rules of signing.workloads.
-func buildRules(cfg *config.Config) ([]workload.Build, error) {
-	var rules, earlier []workload.Build
-	for i, w := range cfg.Signing.Workloads {
-		one := workload.Build{Issuer: w.Issuer, Claims: w.Claims, Glob: w.Glob}
-		for _, text := range w.Roles {
-			a, err := rbac.ParseAssignment(text)
-			if err != nil {
-				return nil, exit.Errorf(exit.Config, "config: signing.workloads[%d].roles: %w", i, err)
-			}
-			one.Roles = append(one.Roles, a)
-		}
-
-		audiences := cfg.Audiences(w)
-		one.Audience = audiences[0]
-		rules = append(rules, one)
-		for _, old := range audiences[1:] {
-			one.Audience = old
-			earlier = append(earlier, one)
-		}
-	}
-
-	return append(rules, earlier...), nil // after all others, so that errors name the position in the configuration
 }

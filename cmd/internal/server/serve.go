@@ -23,7 +23,7 @@ func Serve(ctx context.Context, file string, o Options) error {
 	if err != nil {
 		return err
 	}
-	if err := cfg.CheckProduction(); err != nil {
+	if err := errors.Join(cfg.CheckProduction(), cfg.Signing.CheckNoWorkloads()); err != nil {
 		return err
 	}
 	n, err := newNode(cfg, o)

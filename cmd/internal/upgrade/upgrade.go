@@ -120,7 +120,7 @@ func (c *check) from030() {
 	hasOwnClientProfile := c.Policies["profile/tls-client"] || c.Policies["profile/mtls"]
 	add(&c.Before, hasOwnClientProfile && !c.Policies["profile/short-lived"],
 		"If you have restricted tls-client or mtls, and ACME clients or mounts use short-lived, activate your own version of short-lived")
-	add(&c.Before, len(c.Policies) > 0 || len(c.cfg.Signing.Workloads) > 0 || c.cfg.OIDC != nil,
+	add(&c.Before, len(c.Policies) > 0 || c.cfg.OIDC != nil,
 		"Some rules now match more. Compare your policies with \"Policies that now admit more\" in the changelog")
 	add(&c.Before, c.signsFiles(), "Add --replace to builds that re-sign rpm or deb packages or kernel modules, "+
 		"and --detached to keep detached signatures for newly supported formats")

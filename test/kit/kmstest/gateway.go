@@ -57,12 +57,11 @@ func NewGateway(t testing.TB, keys ...hsmstore.KeySpec) *Gateway {
 	}
 
 	g.SetPolicies(policies...)
-	tokens, err := workload.New(workload.Config{
+	tokens := workload.New(workload.Config{
 		Ledger: g.ledger, Storage: g.db.Logins(), ServiceAccounts: serviceAccounts{}, Policies: stub.Policies(g.inForce), Now: time.Now,
 		Secret:     func(context.Context) (workload.Secret, error) { return workload.Secret{Key: make([]byte, 32)}, nil },
 		AdminToken: func(string) bool { return false },
 	})
-	check(t, err)
 
 	g.Backend = &gateway.Backend{
 		Tokens:     tokens,

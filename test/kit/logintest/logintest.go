@@ -68,7 +68,7 @@ func check(t testing.TB, err error) {
 }
 
 // New starts a service without policies.
-func New(t testing.TB, builds ...workload.Build) *Fixture {
+func New(t testing.TB) *Fixture {
 	t.Helper()
 
 	db, err := tables.Open(t.Context(), "sqlite:"+t.TempDir()+"/db")
@@ -87,15 +87,14 @@ func New(t testing.TB, builds ...workload.Build) *Fixture {
 	f := &Fixture{Accounts: Accounts{}, Secret: workload.Secret{Key: make([]byte, 32), InDatabase: true}, policies: policy.NewSet()}
 	start := time.Now()
 	f.Config = workload.Config{
-		Ledger: ledger, Storage: db.Logins(), ServiceAccounts: f.Accounts, Builds: builds, Audiences: []string{Audience},
+		Ledger: ledger, Storage: db.Logins(), ServiceAccounts: f.Accounts, Audiences: []string{Audience},
 		Policies: stub.Policies(func(context.Context) (*policy.Set, error) { return f.policies, nil }),
 		Secret:   func(context.Context) (workload.Secret, error) { return f.Secret, nil },
 		Now:      func() time.Time { return start.Add(f.Ahead) },
 		Loopback: true, AdminToken: func(string) bool { return false },
 	}
 
-	f.Service, err = workload.New(f.Config)
-	check(t, err)
+	f.Service = workload.New(f.Config)
 	return f
 }
 

@@ -25,7 +25,7 @@ type fakeWorkloads struct{}
 func (fakeWorkloads) Exchange(_ context.Context, token, _ string) (*workload.Token, error) {
 	switch token {
 	case "good":
-		return &workload.Token{Text: "chw_x", TTL: workload.BuildLifetime}, nil
+		return &workload.Token{Text: "chw_x", TTL: workload.JobLifetime}, nil
 	case "away":
 		return nil, oidc.ErrUnavailable
 	}
