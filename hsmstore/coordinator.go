@@ -11,6 +11,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/internal/pause"
 )
 
 // coordinator lets one operation on keys or HSMs run at a time across all nodes, and applies other nodes' changes between operations.
@@ -68,7 +69,7 @@ func (co *coordinator) lock(ctx context.Context, timeout time.Duration) (unlock 
 				"%w: another operation on keys or HSMs is in progress (it may be waiting for officers' shares: "+
 					"chancery hsm share); try again later", ErrBusy)
 		}
-		if err := sleep(ctx, lockPollInterval); err != nil {
+		if err := pause.For(ctx, lockPollInterval); err != nil {
 			release()
 			return nil, err
 		}
@@ -86,15 +87,6 @@ func (co *coordinator) lock(ctx context.Context, timeout time.Duration) (unlock 
 
 // lockPollInterval is how often an operation checks whether the previous operation has finished.
 const lockPollInterval = 20 * time.Millisecond
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
 
 // Other nodes use the same keys and HSMs through workers of their own. What they decide is recorded in the audit log; this node learns of
 // it before it writes anything after it, so that no intent of its own follows the entry that forbids it.
@@ -170,7 +162,7 @@ func (co *coordinator) followNodes(ctx context.Context) {
 		if err := co.sync(ctx); err != nil && ctx.Err() == nil {
 			co.log.Error("changes to keys and HSMs made by other nodes could not be loaded yet", "err", err)
 			co.cluster.requestSync()
-			if sleep(ctx, backoffMax) != nil {
+			if pause.For(ctx, backoffMax) != nil {
 				return
 			}
 			continue
@@ -186,7 +178,7 @@ func (co *coordinator) followNodes(ctx context.Context) {
 // run an operation.
 func (co *coordinator) sync(ctx context.Context) error {
 	for !co.actMu.TryLock() {
-		if err := sleep(ctx, lockPollInterval); err != nil {
+		if err := pause.For(ctx, lockPollInterval); err != nil {
 			return err
 		}
 	}

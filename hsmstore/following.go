@@ -12,6 +12,7 @@ import (
 	"chancery/hsmstore/protocol/follower"
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/hsmstore/protocol/refusals"
+	"chancery/internal/pause"
 )
 
 // This file is the server's side of a signer that follows the audit log (package follower).
@@ -31,7 +32,7 @@ const (
 func (s *Store) keepSignerFollowing(ctx context.Context) {
 	var logged string
 	reported := uint64(math.MaxUint64) // the number of alarms in the last report
-	for sleep(ctx, followInterval) == nil {
+	for pause.For(ctx, followInterval) == nil {
 		if err := s.cluster.approvals.Follow(ctx, nil); err != nil && ctx.Err() == nil && err.Error() != logged {
 			logged = err.Error()
 			s.log.Warn("the signer cannot follow the audit log", "err", err)

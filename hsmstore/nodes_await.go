@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"chancery/internal/pause"
 )
 
 // A node follows the others within a second, unless its last sync still waits for the workers.
@@ -33,7 +35,7 @@ func (s *Store) AwaitOtherNodes(ctx context.Context) {
 			return
 		}
 		co.cluster.requestSync()
-		if sleep(ctx, awaitNodesInterval) != nil {
+		if pause.For(ctx, awaitNodesInterval) != nil {
 			return
 		}
 	}

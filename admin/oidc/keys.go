@@ -19,6 +19,7 @@ import (
 
 	"chancery/audit"
 	"chancery/internal/certfile"
+	"chancery/internal/textfile"
 )
 
 // Trust specifies where the keys of an issuer of workload tokens come from. Without keys and keys_url, they are found through the
@@ -82,7 +83,7 @@ func (t Trust) Check(loopback bool) error {
 func (t Trust) pastedKeys() (keys []jose.JSONWebKey, err error) {
 	for i, text := range t.Keys {
 		read := pemKeys
-		text = strings.TrimSpace(strings.TrimPrefix(text, "\ufeff"))
+		text = strings.TrimSpace(string(textfile.Text([]byte(text))))
 		if strings.HasPrefix(text, "{") {
 			read = keySet
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"chancery/ca"
+	"chancery/internal/pause"
 )
 
 // backdate is how far thisUpdate of CRLs and OCSP responses is backdated, like notBefore of certificates: OpenSSL, and with
@@ -90,7 +91,7 @@ func (pub *Publisher) thisUpdate(ctx context.Context, r ca.CRLRecord, validity t
 		if gap > MaxClockSkew {
 			wait = afterLast.Sub(now)
 		}
-		if err := sleep(ctx, wait); err != nil {
+		if err := pause.For(ctx, wait); err != nil {
 			return now, err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/crlcache"
+	"chancery/internal/pause"
 	"chancery/internal/refusal"
 	"chancery/internal/sharedread"
 )
@@ -60,7 +61,7 @@ func (pub *Publisher) findCRL(
 
 // followCRLs loads the CRLs of other nodes until ctx is done. It runs apart from issuing, which must not wait for a large read.
 func (pub *Publisher) followCRLs(ctx context.Context) {
-	for more := true; more; more = sleep(ctx, crlTick) == nil {
+	for more := true; more; more = pause.For(ctx, crlTick) == nil {
 		round := sharedread.AsOfNow(ctx)
 		for _, is := range pub.registry.All() {
 			// An outage is what the cache is for, so neither that nor a shutdown is logged here.

@@ -96,7 +96,7 @@ func readCheckpoint(path string) ([]byte, error) {
 
 // asSigned undoes what editors, mail and PowerShell do to a note, so that its signatures verify again.
 func asSigned(text []byte) []byte {
-	text = bytes.TrimPrefix(toUTF8(text), []byte("\ufeff"))
+	text = toUTF8(text)
 	text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))
 	return append(bytes.TrimSpace(text), '\n')
 }

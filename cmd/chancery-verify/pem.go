@@ -1,12 +1,12 @@
 package main
 
 import (
-	"bytes"
 	"encoding/base64"
-	"encoding/binary"
 	"fmt"
 	"strings"
-	"unicode/utf16"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 type pemBlock struct {
@@ -45,21 +45,8 @@ func pemBlocks(b []byte) (out []pemBlock, err error) {
 	}
 }
 
-// toUTF8 converts UTF-16 text, as PowerShell writes it, to UTF-8.
+// toUTF8 removes a byte order mark, and converts the UTF-16 that PowerShell writes behind one.
 func toUTF8(b []byte) []byte {
-	order := binary.ByteOrder(binary.LittleEndian)
-	switch {
-	case bytes.HasPrefix(b, []byte{0xff, 0xfe}):
-	case bytes.HasPrefix(b, []byte{0xfe, 0xff}):
-		order = binary.BigEndian
-	default:
-		return b
-	}
-
-	var units []uint16
-	for b = b[2:]; len(b) > 1; b = b[2:] {
-		units = append(units, order.Uint16(b))
-	}
-
-	return []byte(string(utf16.Decode(units)))
+	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), b) // what cannot be decoded becomes U+FFFD
+	return text
 }

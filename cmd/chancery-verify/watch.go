@@ -262,7 +262,7 @@ func readSecret(name string) (string, error) {
 		return "", err
 	}
 
-	words := strings.Fields(strings.TrimPrefix(string(toUTF8(content)), "\ufeff"))
+	words := strings.Fields(string(toUTF8(content)))
 	if len(words) != 1 {
 		return "", fmt.Errorf("%s must have one line without spaces", name)
 	}

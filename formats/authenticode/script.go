@@ -11,8 +11,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"unicode/utf16"
 	"unicode/utf8"
+
+	"golang.org/x/text/encoding/unicode"
 
 	"chancery/formats"
 )
@@ -117,6 +118,9 @@ func openScript(f *os.File, size int64) (subject, error) {
 	return s, s.split()
 }
 
+// utf16LE treats the byte order mark as a character, because the digest of a script covers it.
+var utf16LE = unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM)
+
 // decode reads a script only if all versions of PowerShell read the same text in it.
 func decode(raw []byte, wide bool) (string, error) {
 	text := string(raw)
@@ -126,11 +130,7 @@ func decode(raw []byte, wide bool) (string, error) {
 	}
 
 	if wide {
-		var units []uint16
-		for u := range slices.Chunk(raw[:len(raw)&^1], 2) {
-			units = append(units, le.Uint16(u))
-		}
-		text = string(utf16.Decode(units))
+		text, _ = utf16LE.NewDecoder().String(text) // what it cannot decode becomes U+FFFD, and so fails the comparison
 		if !bytes.Equal(encode(text, true), raw) {
 			return "", malformed("script: it is not valid UTF-16LE, despite its byte order mark; save it as UTF-8 with byte order mark")
 		}
@@ -151,10 +151,7 @@ func encode(text string, wide bool) []byte {
 	if !wide {
 		return []byte(text)
 	}
-	var raw []byte
-	for _, u := range utf16.Encode([]rune(text)) {
-		raw = le.AppendUint16(raw, u)
-	}
+	raw, _ := utf16LE.NewEncoder().Bytes([]byte(text)) // every text can be encoded
 	return raw
 }
 

@@ -1,10 +1,10 @@
 package pdf
 
 import (
-	"encoding/binary"
 	"fmt"
 	"strings"
-	"unicode/utf16"
+
+	"golang.org/x/text/encoding/unicode"
 
 	"chancery/formats"
 )
@@ -187,18 +187,17 @@ func fromPDFDocEncoding(c byte) rune {
 	return rune(c)
 }
 
+var utf16BE = unicode.UTF16(unicode.BigEndian, unicode.ExpectBOM)
+
 // decodeText reads a text string (§7.9.2.2; ISO 32000-2 adds UTF-8).
 func decodeText(t text) string {
 	if rest, ok := strings.CutPrefix(string(t), "\xef\xbb\xbf"); ok {
 		return strings.ToValidUTF8(rest, "\uFFFD")
 	}
 
-	if rest, ok := strings.CutPrefix(string(t), "\xfe\xff"); ok {
-		units := make([]uint16, len(rest)/2)
-		for i := range units {
-			units[i] = binary.BigEndian.Uint16([]byte(rest[2*i:]))
-		}
-		return string(utf16.Decode(units))
+	if strings.HasPrefix(string(t), "\xfe\xff") {
+		decoded, _ := utf16BE.NewDecoder().String(string(t)) // what it cannot decode becomes U+FFFD
+		return decoded
 	}
 
 	runes := make([]rune, len(t))
@@ -219,10 +218,6 @@ func encodeText(s string) text {
 		return text(s)
 	}
 
-	b := []byte("\xfe\xff")
-	for _, unit := range utf16.Encode([]rune(s)) {
-		b = binary.BigEndian.AppendUint16(b, unit)
-	}
-
-	return text(b)
+	encoded, _ := utf16BE.NewEncoder().String(s) // every text can be encoded
+	return text(encoded)
 }

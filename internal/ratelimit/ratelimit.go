@@ -5,75 +5,60 @@ import (
 	"net/netip"
 	"sync"
 	"time"
+
+	"github.com/hashicorp/golang-lru/v2/simplelru"
+	"golang.org/x/time/rate"
 )
 
-// Budget has an overall limit and one per address; for IPv6 the /64 counts, which is what one customer has. The zero value is
-// ready to use.
+// Budget has an overall limit, and one for each [Network]. The zero value is ready to use.
 type Budget struct {
 	mu   sync.Mutex
-	all  bucket
-	each map[netip.Prefix]*bucket
+	all  *rate.Limiter
+	each *simplelru.LRU[netip.Prefix, *rate.Limiter]
 }
 
 const (
-	addresses = 4096 // whose budgets are remembered
+	addresses = 4096 // whose budgets are remembered; the overall limit still applies to the others
 	share     = 5    // one address gets 1/share of the total
 	burst     = 2    // seconds of a budget that can be used at once
 )
 
-// bucket is a rate limit, stored as the time until which it is used up.
-type bucket struct{ until time.Time }
-
-func (b *bucket) has(now time.Time, perSecond float64) bool {
-	return b.until.Sub(now) <= burst*time.Second-time.Duration(float64(time.Second)/perSecond)
-}
-
-func (b *bucket) use(now time.Time, perSecond float64) {
-	if b.until.Before(now) {
-		b.until = now
-	}
-	b.until = b.until.Add(time.Duration(float64(time.Second) / perSecond))
-}
-
 // Take reports whether one more signature may be made, and counts it.
-func (o *Budget) Take(from netip.Addr, now time.Time, perSecond int) bool {
+func (b *Budget) Take(from netip.Addr, now time.Time, perSecond int) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	if b.all == nil || b.all.Limit() != rate.Limit(perSecond) {
+		b.all = newLimiter(float64(perSecond))
+		b.each, _ = simplelru.NewLRU[netip.Prefix, *rate.Limiter](addresses, nil) // it fails only for a size of 0
+	}
+
+	// A request that one limit refuses must not use up the other.
+	if b.all.TokensAt(now) < 1 {
+		return false
+	}
+
+	network := Network(from)
+	own, known := b.each.Get(network)
+	if !known {
+		own = newLimiter(max(1, float64(perSecond)/share))
+		b.each.Add(network, own)
+	}
+	return own.AllowN(now, 1) && b.all.AllowN(now, 1)
+}
+
+func newLimiter(perSecond float64) *rate.Limiter {
+	return rate.NewLimiter(rate.Limit(perSecond), int(burst*perSecond))
+}
+
+// Network returns what one customer has: an IPv4 address, or the /64 of an IPv6 address.
+func Network(address netip.Addr) netip.Prefix {
+	address = address.Unmap().WithZone("")
 	bits := 32
-	if from = from.Unmap(); from.Is6() {
+	if address.Is6() {
 		bits = 64
 	}
 
-	p, _ := from.WithZone("").Prefix(bits)
-	all, one := float64(perSecond), max(1, float64(perSecond)/share)
-
-	o.mu.Lock()
-	defer o.mu.Unlock()
-
-	b := o.each[p]
-	if b == nil {
-		b = &bucket{}
-	}
-
-	if !o.all.has(now, all) || !b.has(now, one) {
-		return false
-	}
-	if o.each == nil || len(o.each) >= addresses {
-		o.forget(now)
-	}
-
-	o.all.use(now, all)
-	b.use(now, one)
-	o.each[p] = b
-	return true
-}
-
-// forget keeps the table bounded: an address with its full budget needs no entry, and if the table is full the overall limit
-// still applies.
-func (o *Budget) forget(now time.Time) {
-	kept := map[netip.Prefix]*bucket{}
-	for p, b := range o.each {
-		if b.until.After(now) && len(kept) < addresses/2 {
-			kept[p] = b
-		}
-	}
-	o.each = kept
+	network, _ := address.Prefix(bits) // callers without an address share the zero value
+	return network
 }

@@ -1,6 +1,7 @@
 package notifications
 
 import (
+	"bytes"
 	"context"
 	"time"
 
@@ -44,7 +45,10 @@ func Message(cfg MailConfig, n Notification) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return m.message("msg_1", n), nil
+
+	var text bytes.Buffer
+	_, err = m.message("msg_1", n).WriteTo(&text)
+	return text.Bytes(), err
 }
 
 // SetHostname changes the host's name until the returned function is called.

@@ -1,20 +1,19 @@
 package notifications
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"mime"
-	"mime/quotedprintable"
 	"net"
 	"net/mail"
-	"net/smtp"
 	"os"
 	"regexp"
 	"strings"
 	"time"
+
+	gomail "github.com/wneessen/go-mail"
+	"github.com/wneessen/go-mail/smtp"
 
 	"chancery/audit"
 	"chancery/internal/egress"
@@ -104,61 +103,22 @@ func (m *Mail) Send(ctx context.Context, id string, n Notification) error {
 	ctx, cancel := context.WithTimeout(ctx, sendTime)
 	defer cancel()
 
-	conn, err := m.guard.DialContext(ctx, "tcp", m.cfg.Address)
+	err := m.send(ctx, id, n)
+	if err != nil && ctx.Err() != nil {
+		return fmt.Errorf("%s did not accept the mail within %s", m.cfg.Address, sendTime)
+	}
+	return err
+}
+
+func (m *Mail) send(ctx context.Context, id string, n Notification) error {
+	c, err := m.connect(ctx)
 	if err != nil {
 		return fmt.Errorf("connecting to %s: %w", m.cfg.Address, err)
 	}
-	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
+	defer c.Close()
 
-	if err := m.transact(conn, id, m.message(id, n)); err != nil {
-		if ctx.Err() != nil {
-			return fmt.Errorf("%s did not accept the mail within %s", m.cfg.Address, sendTime)
-		}
-		return err
-	}
-
-	return nil
-}
-
-func (m *Mail) transact(conn net.Conn, id string, message []byte) error {
-	if m.cfg.Security == TLS {
-		conn = tls.Client(conn, m.guard.TLS(m.host))
-	}
-
-	c, err := smtp.NewClient(conn, m.host)
-	if err != nil {
-		return fmt.Errorf("%s does not speak SMTP: %w", m.cfg.Address, err)
-	}
-	if err := c.Hello(helloName(m.from.Address)); err != nil {
-		return fmt.Errorf("greeting: %w", err)
-	}
-
-	if m.cfg.Security == STARTTLS {
-		if ok, _ := c.Extension("STARTTLS"); !ok {
-			return fmt.Errorf("%s does not offer STARTTLS; write security: tls, or none for a relay on the same network", m.cfg.Address)
-		}
-		if err := c.StartTLS(m.guard.TLS(m.host)); err != nil {
-			return fmt.Errorf("STARTTLS: %w", err)
-		}
-	}
-
-	if m.cfg.Username != "" {
-		password, err := m.cfg.Password()
-		if err != nil {
-			return fmt.Errorf("reading the password: %w", err)
-		}
-
-		auth, err := signIn(c, m.cfg.Username, password, m.host)
-		if err != nil {
-			return err
-		}
-		if err := c.Auth(auth); err != nil {
-			return fmt.Errorf("signing in as %s: %w", m.cfg.Username, err)
-		}
-	}
-
-	if err := c.Mail(m.from.Address); err != nil {
+	// The library's own Send gives up if one recipient is refused.
+	if err := c.Mail("<" + m.from.Address + ">"); err != nil {
 		return fmt.Errorf("the sender %s was refused: %w", m.from.Address, err)
 	}
 
@@ -169,7 +129,7 @@ func (m *Mail) transact(conn net.Conn, id string, message []byte) error {
 	}
 
 	if len(answers.accepted) > 0 {
-		if err := data(c, message); err != nil {
+		if err := data(c, m.message(id, n)); err != nil {
 			return err
 		}
 	}
@@ -179,12 +139,53 @@ func (m *Mail) transact(conn net.Conn, id string, message []byte) error {
 	return answers.result(len(missing) < len(m.to))
 }
 
-func data(c *smtp.Client, message []byte) error {
+// connect returns a connection that is protected and signed in as configured, and that ends with ctx.
+func (m *Mail) connect(ctx context.Context) (*smtp.Client, error) {
+	dial := func(context.Context, string, string) (net.Conn, error) {
+		conn, err := m.guard.DialContext(ctx, "tcp", m.cfg.Address)
+		if err != nil {
+			return nil, err
+		}
+
+		context.AfterFunc(ctx, func() { conn.Close() })
+		if m.cfg.Security == TLS {
+			return tls.Client(conn, m.guard.TLS(m.host)), nil
+		}
+		return conn, nil
+	}
+
+	options := []gomail.Option{
+		gomail.WithDialContextFunc(dial), gomail.WithTimeout(sendTime), gomail.WithHELO(helloName(m.from.Address)),
+		gomail.WithTLSConfig(m.guard.TLS(m.host)),
+	}
+	if m.cfg.Security != STARTTLS {
+		options = append(options, gomail.WithTLSPolicy(gomail.NoTLS))
+	}
+
+	if m.cfg.Username != "" {
+		password, err := m.cfg.Password()
+		if err != nil {
+			return nil, fmt.Errorf("reading the password: %w", err)
+		}
+
+		// Microsoft's servers accept LOGIN but not PLAIN. Without either, the library takes another mechanism that the server offers.
+		options = append(options, gomail.WithUsername(m.cfg.Username), gomail.WithPassword(password),
+			gomail.WithOpportunisticSMTPAuth(gomail.SMTPAuthPlain, gomail.SMTPAuthLogin))
+	}
+
+	client, err := gomail.NewClient(m.host, options...)
+	if err != nil {
+		return nil, err
+	}
+	return client.DialToSMTPClientWithContext(ctx)
+}
+
+func data(c *smtp.Client, message *gomail.Msg) error {
 	w, err := c.Data()
 	if err != nil {
 		return fmt.Errorf("sending: %w", err)
 	}
-	if _, err := w.Write(message); err != nil {
+	if _, err := message.WriteTo(w); err != nil {
 		return fmt.Errorf("sending: %w", err)
 	}
 	if err := w.Close(); err != nil {
@@ -215,33 +216,22 @@ func domainOf(address string) string {
 
 // message returns the mail (RFC 5322). Whatever comes from a certificate appears in encoded words or in the body, so that it
 // cannot start a header line.
-func (m *Mail) message(id string, n Notification) []byte {
-	var b bytes.Buffer
-	header := func(name, value string) { b.WriteString(name + ": " + value + "\r\n") }
-	var to []string
-	for _, a := range m.to {
-		to = append(to, a.String())
-	}
+func (m *Mail) message(id string, n Notification) *gomail.Msg {
 	state := ""
 	if n.Data.Over {
 		state = "over: "
 	}
 	subject := plaintext.ShowControls("[chancery] " + state + string(n.Type) + ": " + n.Data.Subject)
 
-	header("From", m.from.String())
-	header("To", strings.Join(to, ",\r\n "))
-	header("Subject", mime.QEncoding.Encode("utf-8", audit.Text(subject, 200)))
-	header("Date", n.Time.UTC().Format(time.RFC1123Z))
-	header("Message-ID", "<"+id+"@"+domainOf(m.from.Address)+">")
-	header("Auto-Submitted", "auto-generated") // RFC 3834 §5: no auto-replies
-	header("MIME-Version", "1.0")
-	header("Content-Type", "text/plain; charset=utf-8")
-	header("Content-Transfer-Encoding", "quoted-printable")
-	b.WriteString("\r\n")
-	w := quotedprintable.NewWriter(&b) // writing to a bytes.Buffer cannot fail
-	_, _ = w.Write([]byte(n.plain()))
-	w.Close()
-	return b.Bytes()
+	message := gomail.NewMsg(gomail.WithNoDefaultUserAgent())
+	message.FromMailAddress(m.from)
+	message.ToMailAddress(m.to...)
+	message.Subject(audit.Text(subject, 200))
+	message.SetDateWithValue(n.Time.UTC())
+	message.SetMessageIDWithValue(id + "@" + domainOf(m.from.Address))
+	message.SetGenHeader("Auto-Submitted", "auto-generated") // RFC 3834 §5: no auto-replies
+	message.SetBodyString(gomail.TypeTextPlain, n.plain())
+	return message
 }
 
 // plain formats a notification as plain text.

@@ -4,11 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"net/mail"
-	"net/smtp"
 	"net/textproto"
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/wneessen/go-mail/smtp"
 )
 
 // LeftOut is the error of a mail that some receivers got, and others never will.
@@ -58,7 +59,7 @@ type recipientReplies struct {
 
 func offerRecipients(c *smtp.Client, to []*mail.Address) (o recipientReplies, err error) {
 	for _, a := range to {
-		err := c.Rcpt(a.Address)
+		err := c.Rcpt("<" + a.Address + ">")
 		var code *textproto.Error
 		switch {
 		case err == nil:

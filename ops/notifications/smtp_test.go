@@ -80,7 +80,7 @@ func newRelay(t *testing.T, auth string) *relay {
 	return r
 }
 
-// transact speaks as much of RFC 5321 and RFC 4954 as net/smtp wants to hear.
+// transact speaks as much of RFC 5321 and RFC 4954 as the client wants to hear.
 func (r *relay) transact(conn net.Conn) {
 	r.talking.Lock()
 	defer r.talking.Unlock()
@@ -188,7 +188,7 @@ var word = notifications.Notification{Type: event.Test, Data: notifications.Data
 
 // Exchange accepts only LOGIN, others PLAIN; a server that accepts no password says so.
 func TestSigningInToMailServers(t *testing.T) {
-	for auth, want := range map[string]string{"LOGIN XOAUTH2": "", "PLAIN LOGIN": "", "PLAIN": "", "XOAUTH2": "it offers XOAUTH2"} {
+	for auth, want := range map[string]string{"LOGIN XOAUTH2": "", "PLAIN LOGIN": "", "PLAIN": "", "XOAUTH2": "a supported authentication mechanism"} {
 		r := newRelay(t, auth)
 		err := r.send(r.mail("a@example.com"), "1")
 		expect.Outcome(t, "sending to a server that offers "+auth, err, want)

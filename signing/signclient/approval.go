@@ -14,6 +14,7 @@ import (
 
 	"chancery/formats"
 	"chancery/internal/exit"
+	"chancery/internal/pause"
 	"chancery/internal/plaintext"
 	"chancery/signing/release"
 	"chancery/signing/signapi"
@@ -272,8 +273,8 @@ func (s *session) awaitApproval(ctx context.Context, p *pending) error {
 
 	// A release that has its votes is done a moment later, which is worth waiting for in any case.
 	done, err := p.isDone()
-	for pause := firstPause; !done && err == nil && (s.options.wait || p.Release && p.State == stateApproved); pause = longer(pause) {
-		if err = sleep(ctx, pause); err == nil {
+	for interval := firstPause; !done && err == nil && (s.options.wait || p.Release && p.State == stateApproved); interval = longer(interval) {
+		if err = pause.For(ctx, interval); err == nil {
 			err = p.refresh(ctx, s.server)
 		}
 		if err == nil {
@@ -315,8 +316,8 @@ func (s *session) awaitBuilder(ctx context.Context, statement formats.Statement)
 	ctx, cancel := context.WithTimeout(ctx, builderPatience)
 	defer cancel()
 
-	for pause := firstPause; ; pause = longer(pause) {
-		if err := sleep(ctx, pause); err != nil {
+	for interval := firstPause; ; interval = longer(interval) {
+		if err := pause.For(ctx, interval); err != nil {
 			return err
 		}
 
@@ -339,13 +340,4 @@ const (
 	maxPause   = 15 * time.Second
 )
 
-func longer(pause time.Duration) time.Duration { return min(maxPause, pause*3/2) }
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
-}
+func longer(interval time.Duration) time.Duration { return min(maxPause, interval*3/2) }

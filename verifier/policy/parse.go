@@ -26,12 +26,12 @@ type parser struct {
 	hasQuorum bool
 }
 
-// Parse reads a policy. Beyond the specification it accepts a byte order mark and CRLF, which editors add.
+// Parse reads a policy. Beyond the specification it accepts CRLF, which editors add.
 func Parse(text string) (*Policy, error) {
 	p := parser{defined: map[string]*member{}, inGroup: map[string]bool{}}
 	isBlank := func(r rune) bool { return r == ' ' || r == '\t' }
 
-	for i, line := range strings.Split(strings.TrimPrefix(text, "\ufeff"), "\n") {
+	for i, line := range strings.Split(text, "\n") {
 		line = strings.TrimSuffix(line, "\r")
 		if strings.ContainsFunc(line, func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }) {
 			return nil, fmt.Errorf("line %d: it has a control character", i+1)

@@ -80,7 +80,7 @@ func TestQuorumOfNestedGroups(t *testing.T) {
 
 func TestCosignaturesAreReportedWithTheirTime(t *testing.T) {
 	_, signed := newLog(t, origin)
-	fromNotepad := "\ufeff# ours\r\n\r\n\twitness  b\t" + witnesses['b'].Key() + " https://b.example \r\nquorum b"
+	fromNotepad := "# ours\r\n\r\n\twitness  b\t" + witnesses['b'].Key() + " https://b.example \r\nquorum b"
 
 	got, err := check(t, fromNotepad, signed+cosignedBy("ab"))
 	expect.ErrorIs(t, "Check", err, nil)

@@ -7,6 +7,7 @@ import (
 
 	"chancery/hsmstore/hsmconfig"
 	"chancery/internal/exit"
+	"chancery/internal/textfile"
 )
 
 // SecretSuffix is appended to the path of an intent journal to give the default place of the database secret.
@@ -89,7 +90,7 @@ func checkedSecret(what string, read hsmconfig.Secret) ([]byte, error) {
 	}
 
 	// A variable that was filled from a file can begin with that file's byte order mark.
-	text = strings.TrimSpace(strings.TrimPrefix(text, "\ufeff"))
+	text = strings.TrimSpace(string(textfile.Text([]byte(text))))
 	if len(text) < minSecretLength {
 		return nil, exit.Errorf(exit.Config, "%s: it needs at least %d random characters on one line; make one with: openssl rand -hex 32",
 			what, minSecretLength)

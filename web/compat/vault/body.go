@@ -14,6 +14,7 @@ import (
 	"chancery/admin"
 	"chancery/api/rbac"
 	"chancery/internal/refusal"
+	"chancery/internal/textfile"
 	"chancery/kms"
 	"chancery/web/bodies"
 )
@@ -48,7 +49,7 @@ func (r route) readBody(request *http.Request, in *bodies.Body, caller admin.Pri
 		return nil, kms.Refuse(refusal.Invalid, "the body is incomplete, or longer than %d bytes", limit)
 	}
 
-	body = bytes.TrimSpace(bytes.TrimPrefix(body, []byte("\ufeff")))
+	body = bytes.TrimSpace(textfile.Text(body))
 	if strings.HasPrefix(request.Header.Get("Content-Type"), "application/x-www-form-urlencoded") && formStart.Match(body) {
 		return formAsJSON(body)
 	}
