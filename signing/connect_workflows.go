@@ -28,7 +28,7 @@ func githubWorkflow(s connect.Site, w connect.Options) connect.Snippet {
 		"      contents: read",
 		"      id-token: write",
 		"    steps:",
-		"      - uses: actions/checkout@v4",
+		"      - uses: actions/checkout@v7",
 		"      - run: make dist # your build",
 	)
 

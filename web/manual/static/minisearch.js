@@ -486,6 +486,32 @@
         static fromObject(object) {
             return SearchableMap.from(Object.entries(object));
         }
+        /**
+         * Returns a function that sets entries in the given map, like `map.set`, but
+         * starting from the deepest node shared with the previous key instead of the
+         * root. This is much faster when keys with a common prefix are contiguous, like
+         * in a serialized index. The map must not be changed in other ways meanwhile.
+         *
+         * @ignore
+         */
+        static sequentialSetter(map) {
+            const visited = [{ node: map._tree, depth: 0 }];
+            let previousKey = '';
+            return (key, value) => {
+                if (typeof key !== 'string') {
+                    throw new Error('key must be a string');
+                }
+                let shared = 0;
+                while (shared < key.length && key[shared] === previousKey[shared])
+                    ++shared;
+                while (last(visited).depth > shared)
+                    visited.pop();
+                const { node, depth } = last(visited);
+                map._size = undefined;
+                createPath(node, key, visited, depth).set(LEAF, value);
+                previousKey = key;
+            };
+        }
     }
     const trackDown = (tree, key, path = []) => {
         if (key.length === 0 || tree == null) {
@@ -513,9 +539,10 @@
     // Create a path in the radix tree for the given key, and returns the deepest
     // node. This function is in the hot path for indexing. It avoids unnecessary
     // string operations and recursion for performance.
-    const createPath = (node, key) => {
+    // When given, `visited` collects the nodes along the path.
+    const createPath = (node, key, visited, start = 0) => {
         const keyLength = key.length;
-        outer: for (let pos = 0; node && pos < keyLength;) {
+        outer: for (let pos = start; node && pos < keyLength;) {
             for (const k of node.keys()) {
                 // Check whether this key is a candidate: the first characters must match.
                 if (k !== LEAF && key[pos] === k[0]) {
@@ -539,12 +566,18 @@
                         node = intermediate;
                     }
                     pos += offset;
+                    if (visited) {
+                        visited.push({ node, depth: pos });
+                    }
                     continue outer;
                 }
             }
             // Create a final child node to contain the final suffix of the key.
             const child = new Map();
             node.set(key.slice(pos), child);
+            if (visited) {
+                visited.push({ node: child, depth: keyLength });
+            }
             return child;
         }
         return node;
@@ -761,9 +794,7 @@
             this.saveStoredFields(shortDocumentId, document);
             for (const field of fields) {
                 const fieldValue = extractField(document, field);
-                if (fieldValue == null)
-                    continue;
-                const tokens = tokenize(stringifyField(fieldValue, field), field);
+                const tokens = fieldValue == null ? [] : tokenize(stringifyField(fieldValue, field), field);
                 const fieldId = this._fieldIds[field];
                 const uniqueTerms = new Set(tokens).size;
                 this.addFieldLength(shortDocumentId, fieldId, this._documentCount - 1, uniqueTerms);
@@ -845,9 +876,7 @@
             }
             for (const field of fields) {
                 const fieldValue = extractField(document, field);
-                if (fieldValue == null)
-                    continue;
-                const tokens = tokenize(stringifyField(fieldValue, field), field);
+                const tokens = fieldValue == null ? [] : tokenize(stringifyField(fieldValue, field), field);
                 const fieldId = this._fieldIds[field];
                 const uniqueTerms = new Set(tokens).size;
                 this.removeFieldLength(shortId, fieldId, this._documentCount, uniqueTerms);
@@ -1084,15 +1113,9 @@
             const indexWhenVacuumStarted = this._index;
             if (this.vacuumConditionsMet(conditions)) {
                 const batchSize = options.batchSize || defaultVacuumOptions.batchSize;
-                const batchWait = options.batchWait || defaultVacuumOptions.batchWait;
+                const batchWait = options.batchWait == null ? defaultVacuumOptions.batchWait : options.batchWait;
                 let i = 1;
                 for (const [term, fieldsData] of this._index) {
-                    // If the index changed between batches, removeAll() might have been
-                    // called, and we are vacuuming a stale index, so the vacuum is
-                    // cancelled
-                    if (this._index !== indexWhenVacuumStarted) {
-                        return;
-                    }
                     for (const [fieldId, fieldIndex] of fieldsData) {
                         for (const [shortId] of fieldIndex) {
                             if (this._documentIds.has(shortId)) {
@@ -1111,6 +1134,12 @@
                     }
                     if (i % batchSize === 0) {
                         await new Promise((resolve) => setTimeout(resolve, batchWait));
+                        // If the index changed while waiting, removeAll() might have been
+                        // called, and we are vacuuming a stale index, so the vacuum is
+                        // cancelled. This must also be checked after the last batch.
+                        if (this._index !== indexWhenVacuumStarted) {
+                            return;
+                        }
                     }
                     i += 1;
                 }
@@ -1126,8 +1155,8 @@
                 return true;
             }
             let { minDirtCount, minDirtFactor } = conditions;
-            minDirtCount = minDirtCount || defaultAutoVacuumOptions.minDirtCount;
-            minDirtFactor = minDirtFactor || defaultAutoVacuumOptions.minDirtFactor;
+            minDirtCount = minDirtCount == null ? defaultAutoVacuumOptions.minDirtCount : minDirtCount;
+            minDirtFactor = minDirtFactor == null ? defaultAutoVacuumOptions.minDirtFactor : minDirtFactor;
             return this.dirtCount >= minDirtCount && this.dirtFactor >= minDirtFactor;
         }
         /**
@@ -1554,6 +1583,7 @@
             for (const [shortId, id] of miniSearch._documentIds) {
                 miniSearch._idToShortId.set(id, shortId);
             }
+            const setTerm = SearchableMap.sequentialSetter(miniSearch._index);
             for (const [term, data] of index) {
                 const dataMap = new Map();
                 for (const fieldId of Object.keys(data)) {
@@ -1564,7 +1594,7 @@
                     }
                     dataMap.set(parseInt(fieldId, 10), objectToNumericMap(indexEntry));
                 }
-                miniSearch._index.set(term, dataMap);
+                setTerm(term, dataMap);
             }
             return miniSearch;
         }
@@ -1581,6 +1611,7 @@
                 miniSearch._idToShortId.set(id, shortId);
             }
             let count = 0;
+            const setTerm = SearchableMap.sequentialSetter(miniSearch._index);
             for (const [term, data] of index) {
                 const dataMap = new Map();
                 for (const fieldId of Object.keys(data)) {
@@ -1593,7 +1624,7 @@
                 }
                 if (++count % 1000 === 0)
                     await wait(0);
-                miniSearch._index.set(term, dataMap);
+                setTerm(term, dataMap);
             }
             return miniSearch;
         }
@@ -1610,7 +1641,7 @@
             miniSearch._nextId = nextId;
             miniSearch._idToShortId = new Map();
             miniSearch._fieldIds = fieldIds;
-            miniSearch._avgFieldLength = averageFieldLength;
+            miniSearch._avgFieldLength = averageFieldLength.slice();
             miniSearch._dirtCount = dirtCount || 0;
             miniSearch._index = new SearchableMap();
             return miniSearch;
@@ -1623,7 +1654,7 @@
                 return this.executeWildcardQuery(searchOptions);
             }
             if (typeof query !== 'string') {
-                const options = { ...searchOptions, filter: undefined, ...query, queries: undefined };
+                const options = { ...this._options.searchOptions, ...searchOptions, filter: undefined, ...query, queries: undefined };
                 const results = query.queries.map((subquery) => this.executeQuery(subquery, options));
                 const combined = this.combineResults(results, options.combineWith);
                 // apply QueryCombination-level filter
@@ -1651,7 +1682,7 @@
          */
         executeQuerySpec(query, searchOptions) {
             const options = { ...this._options.searchOptions, ...searchOptions };
-            const boosts = (options.fields || this._options.fields).reduce((boosts, field) => ({ ...boosts, [field]: getOwnProperty(options.boost, field) || 1 }), {});
+            const boosts = (options.fields || this._options.fields).reduce((boosts, field) => { var _a; return ({ ...boosts, [field]: (_a = getOwnProperty(options.boost, field)) !== null && _a !== void 0 ? _a : 1 }); }, {});
             const { boostDocument, weights, maxFuzzy, bm25: bm25params } = options;
             const { fuzzy: fuzzyWeight, prefix: prefixWeight } = { ...defaultSearchOptions.weights, ...weights };
             const data = this._index.get(query.term);
@@ -1707,10 +1738,13 @@
             const options = { ...this._options.searchOptions, ...searchOptions };
             for (const [shortId, id] of this._documentIds) {
                 const score = options.boostDocument ? options.boostDocument(id, '', this._storedFields.get(shortId)) : 1;
+                if (!score)
+                    continue;
                 results.set(shortId, {
                     score,
                     terms: [],
-                    match: {}
+                    match: {},
+                    matchedTerms: []
                 });
             }
             return results;
@@ -1768,7 +1802,7 @@
                 documentIds: Object.fromEntries(this._documentIds),
                 fieldIds: this._fieldIds,
                 fieldLength: Object.fromEntries(this._fieldLength),
-                averageFieldLength: this._avgFieldLength,
+                averageFieldLength: this._avgFieldLength.slice(),
                 storedFields: Object.fromEntries(this._storedFields),
                 dirtCount: this._dirtCount,
                 index,
@@ -1802,6 +1836,8 @@
                             matchingFields += 1;
                         }
                         else {
+                            // removeTerm only removes one occurrence of the term
+                            fieldTermFreqs.set(docId, 1);
                             this.removeTerm(fieldId, docId, derivedTerm);
                             fieldTermFreqs.delete(docId);
                         }
@@ -1832,13 +1868,15 @@
                         }
                         else {
                             result.match[derivedTerm] = [field];
+                            result.matchedTerms.push(derivedTerm);
                         }
                     }
                     else {
                         results.set(docId, {
                             score: weightedScore,
                             terms: [sourceTerm],
-                            match: { [derivedTerm]: [field] }
+                            match: { [derivedTerm]: [field] },
+                            matchedTerms: [derivedTerm]
                         });
                     }
                 }
@@ -1848,21 +1886,20 @@
         /**
          * @ignore
          */
-        makeResult(docId, { score, terms, match }) {
+        makeResult(docId, { score, terms, match, matchedTerms }) {
             // terms are the matched query terms, which will be returned to the user
             // as queryTerms. The quality is calculated based on them, as opposed to
             // the matched terms in the document (which can be different due to
             // prefix and fuzzy match)
             const quality = terms.length || 1;
-            const result = {
+            return {
+                ...this._storedFields.get(docId),
                 id: this._documentIds.get(docId),
                 score: score * quality,
-                terms: Object.keys(match),
+                terms: matchedTerms.slice(),
                 queryTerms: terms,
                 match
             };
-            Object.assign(result, this._storedFields.get(docId));
-            return result;
         }
         /**
          * @ignore
@@ -1983,7 +2020,8 @@
      * The special wildcard symbol that can be passed to {@link MiniSearch#search}
      * to match all documents
      */
-    MiniSearch.wildcard = Symbol('*');
+    // Share the wildcard across copies of the library (e.g. ESM and CommonJS).
+    MiniSearch.wildcard = Symbol.for('minisearch.wildcard');
     const getOwnProperty = (object, property) => Object.prototype.hasOwnProperty.call(object, property) ? object[property] : undefined;
     const combinators = {
         [OR]: (a, b) => {
@@ -1993,8 +2031,9 @@
                     a.set(docId, b.get(docId));
                 }
                 else {
-                    const { score, terms, match } = b.get(docId);
+                    const { score, terms, match, matchedTerms } = b.get(docId);
                     existing.score = existing.score + score;
+                    assignNewMatchedTerms(existing, matchedTerms);
                     existing.match = Object.assign(existing.match, match);
                     assignUniqueTerms(existing.terms, terms);
                 }
@@ -2007,12 +2046,14 @@
                 const existing = a.get(docId);
                 if (existing == null)
                     continue;
-                const { score, terms, match } = b.get(docId);
+                const { score, terms, match, matchedTerms } = b.get(docId);
                 assignUniqueTerms(existing.terms, terms);
+                assignNewMatchedTerms(existing, matchedTerms);
                 combined.set(docId, {
                     score: existing.score + score,
                     terms: existing.terms,
-                    match: Object.assign(existing.match, match)
+                    match: Object.assign(existing.match, match),
+                    matchedTerms: existing.matchedTerms
                 });
             }
             return combined;
@@ -2084,6 +2125,13 @@
                 target.push(term);
         }
     };
+    // Call it before merging the matches, as it looks up the known terms in `match`
+    const assignNewMatchedTerms = ({ match, matchedTerms }, source) => {
+        for (const term of source) {
+            if (getOwnProperty(match, term) == null)
+                matchedTerms.push(term);
+        }
+    };
     const byScore = ({ score: a }, { score: b }) => b - a;
     const createMap = () => new Map();
     const objectToNumericMap = (object) => {
@@ -2105,9 +2153,9 @@
         return map;
     };
     const wait = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
-    // This regular expression matches any Unicode space, newline, or punctuation
+    // This regular expression matches any Unicode space, tab, newline, or punctuation
     // character
-    const SPACE_OR_PUNCTUATION = /[\n\r\p{Z}\p{P}]+/u;
+    const SPACE_OR_PUNCTUATION = /[\n\r\t\p{Z}\p{P}]+/u;
 
     return MiniSearch;
 
