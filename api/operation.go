@@ -44,8 +44,8 @@ const (
 	// Unscoped is for resources that belong to no issuer, profile or key. A role that is limited to an issuer, profile or key does not
 	// suffice.
 	Unscoped
-	// AnyBody is for a POST that was released as accepting any body, or none. A body that is not its request counts as empty.
-	AnyBody
+	// OptionalBody is for a POST that may be sent without a body.
+	OptionalBody
 	// Frequent is for what programs ask for all day. It sees the changes of access that other nodes made before the request arrived,
 	// which takes one read of the database. So it must not wait for another node.
 	Frequent

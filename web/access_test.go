@@ -212,9 +212,8 @@ func TestAttack_WEB_05_ObjectsOfOthers(t *testing.T) {
 func TestAttack_WEB_07_EveryRoute(t *testing.T) {
 	f := NewFixture(t)
 	for _, r := range f.Routes() {
-		if r.Method != "POST" || r.Public || strings.HasSuffix(r.Path, "/cancel") || strings.HasSuffix(r.Path, "/withdraw") ||
-			strings.HasSuffix(r.Path, "/close") {
-			continue // those take no body
+		if r.Method != "POST" || r.Public {
+			continue
 		}
 		if slices.Contains([]string{"/api/v1/sign/file", "/api/v1/sign/checks", "/api/v1/verify", "/api/v1/cpix/{name}"}, r.Path) {
 			continue // those take a file

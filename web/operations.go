@@ -62,11 +62,11 @@ func Custom(op api.Operation, handle Handler) Route {
 
 // Body reads the request of an operation as [ReadJSON] does, within the operation's size limit.
 func Body[In, Out any](c Context, op api.Action[In, Out]) (body In, err error) {
-	err = readJSON(c, &body, cmp.Or(op.MaxBody, bodies.Small))
-	if err != nil && op.Has(api.AnyBody) {
-		var empty In
-		return empty, nil
+	if op.Has(api.OptionalBody) && c.Request().ContentLength == 0 {
+		return body, nil
 	}
+
+	err = readJSON(c, &body, cmp.Or(op.MaxBody, bodies.Small))
 	return body, err
 }
 

@@ -25,7 +25,7 @@ var (
 	// CastVote casts an officer's vote, which is final.
 	CastVote = api.Post[VoteRequest, Approval]("/api/v1/approvals/{id}/votes", rbac.Vote)
 	// CancelApproval cancels a pending request.
-	CancelApproval = api.Post[api.ReasonRequest, Approval]("/api/v1/approvals/{id}/cancel", rbac.CancelApprovals, api.AnyBody)
+	CancelApproval = api.Post[api.ReasonRequest, Approval]("/api/v1/approvals/{id}/cancel", rbac.CancelApprovals, api.OptionalBody)
 )
 
 // Approval is a proposal with its votes and what became of it.

@@ -18,7 +18,7 @@ var (
 	// ShowEnrolment shows one enrolment; once it is complete and until it is used, with the parameters of change-roster.
 	ShowEnrolment = api.Get[Enrolment]("/api/v1/enrolments/{id}", rbac.ReadOfficers)
 	// WithdrawEnrolment withdraws an unused link.
-	WithdrawEnrolment = api.Post[api.ReasonRequest, Enrolment]("/api/v1/enrolments/{id}/withdraw", rbac.ManageOfficers, api.AnyBody)
+	WithdrawEnrolment = api.Post[api.ReasonRequest, Enrolment]("/api/v1/enrolments/{id}/withdraw", rbac.ManageOfficers, api.OptionalBody)
 )
 
 // OfficerList is the response to GET /api/v1/officers.

@@ -33,7 +33,7 @@ var (
 	// OpenImport creates a one-time key for wrapping a private key; the import itself needs approval.
 	OpenImport = api.Post[ImportRequest, hsmstore.ImportTerms]("/api/v1/keys/import-sessions", rbac.ManageHSM, api.Cancellable)
 	// CloseImport closes the open import session, if any, and destroys its one-time key.
-	CloseImport = api.Post[api.Empty, api.Empty]("/api/v1/keys/import-sessions/close", rbac.ManageHSM, api.AnyBody)
+	CloseImport = api.Post[api.Empty, api.Empty]("/api/v1/keys/import-sessions/close", rbac.ManageHSM, api.OptionalBody)
 )
 
 // Key is a key in responses.

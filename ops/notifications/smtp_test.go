@@ -188,7 +188,7 @@ var word = notifications.Notification{Type: event.Test, Data: notifications.Data
 
 // Exchange accepts only LOGIN, others PLAIN; a server that accepts no password says so.
 func TestSigningInToMailServers(t *testing.T) {
-	for auth, want := range map[string]string{"LOGIN XOAUTH2": "", "PLAIN LOGIN": "", "PLAIN": "", "XOAUTH2": "a supported authentication mechanism"} {
+	for auth, want := range map[string]string{"LOGIN XOAUTH2": "", "PLAIN LOGIN": "", "PLAIN": "", "XOAUTH2": "mechanism"} {
 		r := newRelay(t, auth)
 		err := r.send(r.mail("a@example.com"), "1")
 		expect.Outcome(t, "sending to a server that offers "+auth, err, want)

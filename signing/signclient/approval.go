@@ -273,8 +273,8 @@ func (s *session) awaitApproval(ctx context.Context, p *pending) error {
 
 	// A release that has its votes is done a moment later, which is worth waiting for in any case.
 	done, err := p.isDone()
-	for interval := firstPause; !done && err == nil && (s.options.wait || p.Release && p.State == stateApproved); interval = longer(interval) {
-		if err = pause.For(ctx, interval); err == nil {
+	for wait := firstPause; !done && err == nil && (s.options.wait || p.Release && p.State == stateApproved); wait = longer(wait) {
+		if err = pause.For(ctx, wait); err == nil {
 			err = p.refresh(ctx, s.server)
 		}
 		if err == nil {
@@ -316,8 +316,8 @@ func (s *session) awaitBuilder(ctx context.Context, statement formats.Statement)
 	ctx, cancel := context.WithTimeout(ctx, builderPatience)
 	defer cancel()
 
-	for interval := firstPause; ; interval = longer(interval) {
-		if err := pause.For(ctx, interval); err != nil {
+	for wait := firstPause; ; wait = longer(wait) {
+		if err := pause.For(ctx, wait); err != nil {
 			return err
 		}
 
@@ -340,4 +340,4 @@ const (
 	maxPause   = 15 * time.Second
 )
 
-func longer(interval time.Duration) time.Duration { return min(maxPause, interval*3/2) }
+func longer(wait time.Duration) time.Duration { return min(maxPause, wait*3/2) }

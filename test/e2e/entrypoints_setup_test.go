@@ -133,9 +133,6 @@ backup: {encrypt_to: [@DIR@/recovery.key.pub], to: [{name: other-site, folder: @
 sealing: {timeout: 30s}
 signing:
   allow_networks: [127.0.0.0/8]
-  workloads:
-    - {issuer: '@PROVIDER@', audience: '` + podAudience + `', claims: {sub: [desk]}, roles: [signer]}
-    - {issuer: '@PROVIDER@', audience: '` + podAudience + `', claims: {sub: [narrow]}, roles: ['signer,key=none']}
 oidc:
   issuer: '@PROVIDER@'
   client_id: ` + idp.ClientID + `
@@ -299,6 +296,10 @@ func (c *fullCA) createPolicies() {
 		"logins/k8s": `{"method": "kubernetes", "issuer": ` + quote(c.provider.URL) + `, "keys": [` + quote(string(providerKey)) + `],
 			"audiences": ["` + podAudience + `"],
 			"roles": {"desk": ` + podRole(c.desk) + `, "reader": ` + podRole(c.reader) + `, "narrow": ` + podRole(c.narrow) + `}}`,
+		"logins/ci": `{"method": "jwt", "issuer": ` + quote(c.provider.URL) + `, "keys": [` + quote(string(providerKey)) + `],
+			"audiences": ["` + podAudience + `"],
+			"roles": {"desk": {"claims": {"sub": ["desk"]}, "grants": ["signer"]},
+				"narrow": {"claims": {"sub": ["narrow"]}, "grants": ["signer,key=none"]}}}`,
 		"sealing/data": `{"openers": ["machine:*", "officer:*"], "family": {"names": ["ours-*", "theirs-*", "data/*"], "creators": ["*"],
 			"only": {"machine:*": ["ours-*", "data/ours-*"], "officer:*": ["ours-*"]}}}`,
 		"signing/release": `{"formats": ["cms"]}`,

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"crypto/x509"
-	"database/sql"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -183,25 +182,4 @@ func TestWhatWouldStopTheNextStartIsFound(t *testing.T) {
 	s.Check(os.WriteFile(pinFile, []byte("third-pin"), 0o600))
 	s.Command(0, "hsm", "admit", "alpha")
 	s.Command(0, "hsm", "check")
-}
-
-func TestNewRequestsAreRefusedBesideAnOlderNode(t *testing.T) {
-	t.Parallel()
-	url := pgcluster.New(t).Database()
-	s := site.NewOn(t, url)
-	s.Start()
-
-	// A node of 0.2.0 holds this lock, and announces no version.
-	db := must1(sql.Open("pgx", url))
-	defer db.Close()
-	older := must1(db.Conn(t.Context()))
-	defer older.Close()
-	must1(older.ExecContext(t.Context(), "SELECT pg_advisory_lock(x'43485259'::int, 1)"))
-
-	create := []string{"connect", "lab", "--for", "ssh", "--domains", "lab.example"}
-	expect.Contains(t, "the refusal", s.Command(1, create...), "an older version of Chancery runs on 1 of the nodes")
-	s.Decided("key", "create", "release", "--purpose", "code")
-
-	must1(older.ExecContext(t.Context(), "SELECT pg_advisory_unlock_all()"))
-	s.Decided(create...)
 }

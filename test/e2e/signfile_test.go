@@ -48,11 +48,11 @@ func TestBuildSignsFiles(whole *testing.T) {
 	t := story.Of(whole)
 	ci := idp.New(t)
 	s := site.New(t)
-	s.Overlay(fmt.Sprintf(
-		"signing:\n  workloads:\n    - issuer: %s\n      audience: chancery\n      claims: {repository: [example/app], ref: "+
-			"[\"refs/tags/*\"]}\n      roles: [\"signer,key=document\", \"signer,key=release\"]\n", ci.URL))
 	s.Start()
 	s.Decided("key", "create", "release", "--purpose", "code", "--algorithm", "RSA-3072")
+	s.PutInForce(map[string]string{"logins/ci": fmt.Sprintf(`{"method": "jwt", "issuer": %q, "audiences": ["chancery"], "roles": {"sign": {
+		"claims": {"repository": ["example/app"], "ref": ["refs/tags/*"]},
+		"grants": ["signer,key=document", "signer,key=release"]}}}`, ci.URL)})
 	ci.Claims = map[string]any{
 		"aud": "chancery", "sub": "repo:example/app:ref:refs/tags/v1", "repository": "example/app", "ref": "refs/tags/v1",
 	}

@@ -160,9 +160,7 @@ func TestSignFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.Overlay(fmt.Sprintf("notices:\n  targets: [{name: builds, url: %q, secret: %q, events: [signing.decided]}]\n",
-		decided.URL, "file:"+secret) + fmt.Sprintf(
-		"signing:\n  workloads:\n    - issuer: %s\n      audience: https://ca.example.internal\n      claims: {repository: "+
-			"[example/app]}\n      roles: [\"signer,key=release\"]\n", ci.URL))
+		decided.URL, "file:"+secret))
 	s.Start()
 	st := newSignStation(s)
 	s.Decided("key", "create", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
@@ -348,6 +346,9 @@ func TestSignFiles(t *testing.T) {
 	t.Run("a build without a secret", func(t *testing.T) {
 		st := st.with(t)
 		notes := st.file("notes.txt", []byte("Notes"))
+		s.PutInForce(map[string]string{"logins/ci": fmt.Sprintf(`{"method": "jwt", "issuer": %q,
+			"audiences": ["https://ca.example.internal"],
+			"roles": {"sign": {"claims": {"repository": ["example/app"]}, "grants": ["signer,key=release"]}}}`, ci.URL)})
 		ci.Claims = map[string]any{"aud": "https://ca.example.internal", "sub": "repo:example/app", "repository": "example/app"}
 		st.env = append(st.env, "CHANCERY_TOKEN_FILE=", "CHANCERY_ID_TOKEN="+ci.Token()) // the last of a name counts
 		st.run(0, "sign", notes, "--key", "release")

@@ -1,67 +1,100 @@
 package interop
 
 import (
-	"bytes"
-	"crypto"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"strings"
 	"testing"
 
-	"chancery/formats/timestamp"
 	"chancery/test/kit/await"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/pgcluster"
 	"chancery/test/kit/ports"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 )
 
-// A node of a released version goes on issuing while this version migrates the database and works beside it.
-func TestBesidePreviousVersion(t *testing.T) {
-	previous := os.Getenv("CHANCERY_PREVIOUS")
-	if previous == "" {
-		t.Skip("CHANCERY_PREVIOUS names the program of a released version")
-	}
+// Two nodes of the previous release are upgraded one by one, while clients issue and revoke through the node that runs.
+func TestRollingUpgrade(t *testing.T) {
+	previous := program.Previous(t)
+	first, monitor := site.NewOn(t, pgcluster.New(t).Database()), ports.Addr(t)
+	first.Overlay(string(must1(os.ReadFile(first.OverlayFile))) + "ledger:\n  sweep: 100ms\nlisten:\n  metrics: " + monitor + "\n")
 
-	old, monitor := site.NewOn(t, pgcluster.New(t).Database()), ports.Addr(t)
-	old.Overlay(string(must1(os.ReadFile(old.OverlayFile))) + "ledger:\n  sweep: 100ms\nlisten:\n  metrics: " + monitor + "\n")
+	// The previous release opens CRL shards by default, after 10,000 certificates.
+	var second *site.Site
+	withProgram(previous, func() {
+		first.Start()
+		first.PutInForce(map[string]string{"issuers/issuing": `{"crl": {"shard_size": 20}}`})
+		await.Until(t, "certificates name the second shard", func() bool {
+			return crlOf(must1(first.Issue(first.Client(), first.Token(), "filler.example"))) == "issuing/1"
+		})
+		first.PutInForce(map[string]string{"issuers/issuing": `{}`})
 
-	func(current string) {
-		defer func() { program.Chancery = current }()
-		program.Chancery = previous
-		old.Start()
-		old.Decided("key", "create", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
-	}(program.Chancery)
-
-	l := old.Load(2)
-	l.Begun()
-	s := old.AnotherNode("upgraded")
-	s.Start()
-	s.OneOrder()
-
-	asked := timestamp.Request{Imprint: timestamp.Imprint{Hash: crypto.SHA256, Digest: make([]byte, 32)}, Certificates: true}
-	body := func(resp *http.Response) []byte {
-		defer resp.Body.Close()
-		return must1(io.ReadAll(resp.Body))
-	}
-	stamp := body(must1(s.Client().Post(s.URL("/tsa"), "application/timestamp-query", bytes.NewReader(must1(asked.Encode())))))
-	if _, err := timestamp.ReadResponse(stamp, asked); err != nil {
-		t.Fatal(err)
-	}
-
-	l.End()
-	size := s.AuditVerify().Size
-	await.Until(t, "the old node has checked what the new one wrote", func() bool {
-		_, value, _ := strings.Cut(string(body(must1(await.Client.Get("http://"+monitor+"/metrics")))), "\nchancery_ledger_swept ")
-		var swept uint64
-		_, err := fmt.Sscan(value, &swept)
-		return err == nil && swept >= size || strings.Contains(old.Log.String(), "ALARM")
+		second = first.AnotherNode("second")
+		second.Start()
 	})
 
-	old.OneOrder()
-	for _, err := range l.Failed() {
-		t.Errorf("during the upgrade: %v", err)
+	onFirst := first.Load(2)
+	onFirst.Begun()
+	second.Stop()
+	second.Start()
+	onSecond := second.Load(2)
+	onSecond.AllServed()
+	onFirst.AllServed()
+
+	// Versions are mixed. Each node issues and revokes, and the old node accepts what the new one writes.
+	create := []string{"key", "create", "release", "--purpose", "code"}
+	expect.Contains(t, "a request", second.Command(1, create...), "an older version of Chancery runs on 1 of the nodes")
+	second.OneOrder()
+	for _, issuing := range []*site.Site{first, second} {
+		issued := must1(issuing.Issue(issuing.Client(), issuing.Token(), "revoked.example"))
+		second.Command(0, "cert", "revoke", issued.Serial, "--cause", "keyCompromise")
+		for _, serving := range []*site.Site{first, second} {
+			await.Until(t, "the CRL has the revocation", func() bool { return serving.OnCRL(crlOf(issued), issued.Serial) })
+		}
 	}
+
+	onFirst.End()
+	size := second.AuditVerify().Size
+	await.Until(t, "the old node has checked what the new one wrote", func() bool {
+		return sweptEntries(monitor) >= size || strings.Contains(first.Log.String(), "ALARM")
+	})
+	first.OneOrder()
+
+	first.Stop()
+	first.Start()
+	onSecond.AllServed()
+	onSecond.End()
+	second.Decided(create...)
+
+	expect.Equal(t, "the errors of the first node's clients", onFirst.Failed(), []error(nil))
+	expect.Equal(t, "the errors of the second node's clients", onSecond.Failed(), []error(nil))
+	for _, serial := range append(onFirst.Revoked, onSecond.Revoked...) {
+		await.Until(t, "the CRL of the whole CA has "+serial, func() bool { return first.OnCRL("issuing", serial) })
+	}
+	for _, node := range []*site.Site{first, second} {
+		expect.Equal(t, "whether a node raised an alarm", strings.Contains(node.Log.String(), "ALARM"), false)
+	}
+	first.AuditVerify()
+	first.ExportVerify()
+}
+
+// withProgram makes another program the server and the command line of what do starts.
+func withProgram(path string, do func()) {
+	current := program.Chancery
+	defer func() { program.Chancery = current }()
+
+	program.Chancery = path
+	do()
+}
+
+// sweptEntries returns how many entries of the audit log a node has verified.
+func sweptEntries(metricsAddress string) (swept uint64) {
+	response := must1(await.Client.Get("http://" + metricsAddress + "/metrics"))
+	defer response.Body.Close()
+
+	_, value, _ := strings.Cut(string(must1(io.ReadAll(response.Body))), "\nchancery_ledger_swept ")
+	must1(fmt.Sscan(value, &swept))
+	return swept
 }

@@ -81,7 +81,7 @@ func Refused(err error) bool { return clienterror.For(err).Class == clienterror.
 
 // holder is whom a body is charged to. It does not depend on the token, so more tokens bring no more capacity.
 type holder struct {
-	// group is what officers have given access to: a user, a service account, a role of a login, or a CI system.
+	// group is what officers have given access to: a user, a service account, or a role of a login.
 	group string
 	// member tells the requesters of a role apart. It is empty in a group of one.
 	member string

@@ -81,7 +81,6 @@ func TestGroupsArePicked(t *testing.T) {
 		return ada.Post(path, append([]string{"form_token", f.FormTokenOf(ada), "quorum", "2", "cli", "0"}, fields...)...)
 	}
 	Has(t, send("group.0.name", "a", "group.0.need", "x", "group.0.members", "ada", "group.0.members", "bob"), 422, "is not a number")
-	Has(t, send("groups", "security: ada"), 422, "is not a group")
 	Has(t, send("group.0.name", "a", "group.0.name", "b"), 400)
 	Has(t, send("group.*.name", "a"), 400)
 }

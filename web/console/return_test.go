@@ -2,23 +2,10 @@ package console_test
 
 import (
 	"net/http/httptest"
-	"os"
-	"strings"
 	"testing"
 
 	. "chancery/test/kit/consoletest"
 )
-
-// Each line of the file has a return address of release 0.4.0 and its page.
-func TestReleasedReturnAddresses(t *testing.T) {
-	pages := NewFixture(t).Returns()
-	for line := range strings.Lines(string(Must(os.ReadFile("testdata/released-return-addresses.tsv")))) {
-		address, want, _ := strings.Cut(strings.TrimSpace(line), "\t")
-		if got := string(pages.Parse(address).Path()); got != "/console/"+want {
-			t.Errorf("%q leads to %s, want %s", address, got, want)
-		}
-	}
-}
 
 func TestOtherAddressesReturnToTheOverview(t *testing.T) {
 	pages := NewFixture(t).Returns()

@@ -37,7 +37,7 @@ func (c *SigningConfig) CheckNoWorkloads() error {
 	if len(c.Workloads) == 0 {
 		return nil
 	}
-	return exit.Errorf(exit.Config, "config: signing.workloads is not supported, because it admits CI jobs without the officers' approval; "+
+	return exit.Errorf(exit.Config, "config: signing.workloads is not supported, because it bypasses the officers; "+
 		"remove it, and give each job a login with chancery connect NAME --for github or --for gitlab; see docs/tutorials/signing-in-ci.md")
 }
 

@@ -94,7 +94,7 @@ func (g generator) describe(op api.Operation) {
 
 	if readsJSON(op) {
 		body := described.ensure("requestBody")
-		body.fill("required", parse(strconv.FormatBool(!op.Has(api.AnyBody))))
+		body.fill("required", parse(strconv.FormatBool(!op.Has(api.OptionalBody))))
 		g.describeBody(body, op.Request, request)
 	}
 
@@ -112,8 +112,7 @@ func (g generator) describe(op api.Operation) {
 var raw = reflect.TypeFor[api.Raw]()
 
 func readsJSON(op api.Operation) bool {
-	ignoresBody := op.Has(api.AnyBody) && op.Request == reflect.TypeFor[api.Empty]()
-	return op.Method == http.MethodPost && op.Request != raw && !ignoresBody
+	return op.Method == http.MethodPost && op.Request != raw
 }
 
 // nearestTags returns the tags of the described route whose path has the longest prefix in common with this path.
@@ -149,10 +148,7 @@ func addErrors(responses object, op api.Operation) {
 	}
 
 	if readsJSON(op) {
-		add("Problem", "400")
-	}
-	if readsJSON(op) && !op.Has(api.AnyBody) {
-		add("Problem", "413", "415")
+		add("Problem", "400", "413", "415")
 	}
 	if op.Permission != api.Public {
 		add("Unauthorized", "401")

@@ -28,12 +28,8 @@ type Lang struct {
 
 var matcher = language.NewMatcher([]language.Tag{language.English, language.Japanese})
 
-// languageCookie has the same prefix as the session cookie, so that no other host of the domain can set it (RFC 6265bis §4.1.3.2). Browsers
-// may still have the earlier cookie.
-const (
-	languageCookie        = "__Host-chancery-lang"
-	earlierLanguageCookie = "chancery_lang"
-)
+// languageCookie has the same prefix as the session cookie, so that no other host of the domain can set it (RFC 6265bis §4.1.3.2).
+const languageCookie = "__Host-chancery-lang"
 
 // Language is the language that the user chose, else the language that the browser prefers (RFC 9110 §12.5.4), else English.
 func (s *Site) Language(r *http.Request) Lang {
@@ -42,10 +38,8 @@ func (s *Site) Language(r *http.Request) Lang {
 }
 
 func (s *Site) languageTag(r *http.Request) string {
-	for _, name := range []string{languageCookie, earlierLanguageCookie} {
-		if ck, err := r.Cookie(name); err == nil && s.texts[ck.Value] != nil {
-			return ck.Value
-		}
+	if ck, err := r.Cookie(languageCookie); err == nil && s.texts[ck.Value] != nil {
+		return ck.Value
 	}
 
 	header := r.Header.Get("Accept-Language")

@@ -13,8 +13,8 @@ import (
 	"chancery/web/console/kit"
 )
 
-// quorumFields are the single fields of the form. Released versions of the page send "groups", which has them all as text.
-var quorumFields = []string{"quorum", "cli", "group.*.name", "group.*.need", "group.*.remove", "groups", "reason"}
+// quorumFields are the single fields of the form.
+var quorumFields = []string{"quorum", "cli", "group.*.name", "group.*.need", "group.*.remove", "reason"}
 
 // quorumData is the page that changes the quorum and groups.
 type quorumData struct {
@@ -77,14 +77,10 @@ func (h *Handlers) changeQuorum(w http.ResponseWriter, r *kit.Request) error {
 		if err != nil {
 			return err
 		}
-		typed, err := parseGroups(r.Fields.Get("groups"))
-		if err != nil {
-			return err
-		}
 
 		next.Quorum = votes
 		next.CLI = cliVotes
-		next.Groups = append(picked, typed...)
+		next.Groups = picked
 		return nil
 	})
 }
@@ -107,31 +103,4 @@ func pickedGroups(fields url.Values) (groups []quorum.Group, err error) {
 	}
 
 	return groups, nil
-}
-
-// parseGroups reads groups, one a line: "NAME M: member, member".
-func parseGroups(text string) (out []quorum.Group, err error) {
-	for line := range strings.Lines(text) {
-		if line = strings.TrimSpace(line); line == "" {
-			continue
-		}
-
-		head, members, ok := strings.Cut(line, ":")
-		words := strings.Fields(head)
-		if !ok || len(words) != 2 {
-			return nil, phrase.Errorf("%q is not a group; write one per line as NAME M: member, member", kit.Sanitize(line, 100))
-		}
-
-		g := quorum.Group{Name: words[0]}
-		if g.Quorum, err = strconv.Atoi(words[1]); err != nil {
-			return nil, phrase.Errorf("group %s: %q is not a number", kit.Sanitize(words[0], 64), kit.Sanitize(words[1], 20))
-		}
-
-		for m := range strings.SplitSeq(members, ",") {
-			g.Members = append(g.Members, strings.TrimSpace(m))
-		}
-		out = append(out, g)
-	}
-
-	return out, nil
 }

@@ -53,15 +53,9 @@ func (p *ReturnPages) Add(pattern string, isPage bool, keeps KeptQuery) {
 	p.routes.Handle(pattern, returnRoute{isPage: isPage, keeps: keeps})
 }
 
-// Parse reads what [Return.String] writes, or wrote in an earlier release. Anything else is the overview.
+// Parse reads what [Return.String] writes. Anything else is the overview.
 func (p *ReturnPages) Parse(address string) Return {
-	name, value, hasValue := strings.Cut(address, ":")
-	path := cmp.Or(releasedNames[name], name)
-	if pattern, ok := releasedPatterns[name]; ok && hasValue {
-		path = strings.Replace(pattern, "*", strings.ReplaceAll(value, " ", "/"), 1)
-		value = ""
-	}
-
+	path, value, _ := strings.Cut(address, ":")
 	route := p.find(path)
 	if !route.isPage {
 		return Return{}
