@@ -912,7 +912,7 @@ func TestNewRefusesHalfAConfig(t *testing.T) {
 		reason string
 	}{
 		"no CA":         {func(c *Parts) { c.CA = nil }, "Registry of web.Config must be set"},
-		"no HSM":        {func(c *Parts) { c.HSM = nil }, "Cluster of *rest.API must be set"},
+		"no HSM":        {func(c *Parts) { c.HSM = nil }, "Cluster of *rest.HSMHandlers must be set"},
 		"no ACME":       {func(c *Parts) { c.ACME = nil }, "Handler of *web.Mount must be set"},
 		"no token":      {func(c *Parts) { c.AdminToken = nil }, "AdminToken of web.Config must be set"},
 		"no readiness":  {func(c *Parts) { c.Ready = nil }, "Ready of web.Config must be set"},

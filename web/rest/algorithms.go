@@ -11,18 +11,18 @@ import (
 	"chancery/web/problem"
 )
 
-func (s *API) algorithmRoutes() []web.Route {
+func (s *CAHandlers) algorithmRoutes() []web.Route {
 	return []web.Route{
 		web.Query(opsapi.ShowAlgorithms, s.showAlgorithms),
 		web.Custom(opsapi.ShowCBOM.Operation, s.cbom),
 	}
 }
 
-func (s *API) showAlgorithms(_ context.Context, c web.Context) (*algorithms.Report, error) {
+func (s *CAHandlers) showAlgorithms(_ context.Context, c web.Context) (*algorithms.Report, error) {
 	return s.algorithmReport(c)
 }
 
-func (s *API) cbom(c web.Context) error {
+func (s *CAHandlers) cbom(c web.Context) error {
 	r, err := s.algorithmReport(c)
 	if err != nil {
 		return err
@@ -34,7 +34,7 @@ func (s *API) cbom(c web.Context) error {
 	return c.Blob(http.StatusOK, algorithms.CBOMType, file)
 }
 
-func (s *API) algorithmReport(c web.Context) (*algorithms.Report, error) {
+func (s *CAHandlers) algorithmReport(c web.Context) (*algorithms.Report, error) {
 	r, err := s.Algorithms.Report(c.Request().Context(), web.Principal(c))
 	if errors.Is(err, algorithms.ErrCounting) {
 		return nil, problem.New(problem.Busy, "%v", err)

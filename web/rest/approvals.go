@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"encoding/json/v2"
 	"fmt"
+	"slices"
 	"time"
 
 	"chancery/admin"
@@ -13,10 +14,13 @@ import (
 	"chancery/admin/requesters"
 	"chancery/api"
 	"chancery/api/rbac"
+	"chancery/feature"
+	"chancery/feature/connect"
 	"chancery/feature/request"
 	"chancery/hsmstore/hsmapi"
 	"chancery/internal/phrase"
 	"chancery/ops/keys"
+	"chancery/ops/setup"
 	"chancery/web"
 	"chancery/web/problem"
 )
@@ -26,7 +30,28 @@ type Limits interface {
 	Report(ctx context.Context) (adminapi.SigningLimits, error)
 }
 
-func (s *API) approvalRoutes() []web.Route {
+// ApprovalHandlers has the routes for requests for approval, and the users who vote on them.
+type ApprovalHandlers struct {
+	Keys        keys.Service
+	Approvals   Approvals
+	Describer   request.Describer
+	Limits      Limits
+	Connections setup.Planner
+	Enrolments  Enrolments
+	AuditLog    AuditLog
+	Features    feature.List // all that are declared, whether on or off
+	ConnectSite connect.Site // the addresses in the snippets for clients
+
+	site web.Site
+}
+
+// Routes implements [web.Handlers].
+func (s *ApprovalHandlers) Routes(site web.Site) []web.Route {
+	s.site = site
+	return slices.Concat(s.approvalRoutes(), s.connectionRoutes(), s.officerRoutes())
+}
+
+func (s *ApprovalHandlers) approvalRoutes() []web.Route {
 	return []web.Route{
 		web.Action(hsmapi.ProposeKey, s.proposeKey),
 		web.Action(hsmapi.ProposeRotation, s.proposeRotation),
@@ -42,12 +67,12 @@ func (s *API) approvalRoutes() []web.Route {
 }
 
 // proposeKey handles [hsmapi.ProposeKey]: a key is generated when officers have approved.
-func (s *API) proposeKey(ctx context.Context, c web.Context, body hsmapi.KeyRequest) (none adminapi.Approval, _ error) {
+func (s *ApprovalHandlers) proposeKey(ctx context.Context, c web.Context, body hsmapi.KeyRequest) (none adminapi.Approval, _ error) {
 	return s.propose(ctx, c, admin.GenerateKey,
 		admin.KeyParameters{Name: body.Name, Purpose: body.Purpose, Algorithm: body.Algorithm, HSMs: body.HSMs}, body.AskedBy)
 }
 
-func (s *API) proposeRotation(ctx context.Context, c web.Context, body hsmapi.RotateRequest) (none adminapi.Approval, _ error) {
+func (s *ApprovalHandlers) proposeRotation(ctx context.Context, c web.Context, body hsmapi.RotateRequest) (none adminapi.Approval, _ error) {
 	k, err := s.Keys.Find(ctx, c.Param("name"))
 	if err != nil {
 		return none, err
@@ -65,7 +90,7 @@ func (s *API) proposeRotation(ctx context.Context, c web.Context, body hsmapi.Ro
 
 // propose has an operation decided by the officers: every route for a sensitive operation ends here. The response is 202 with the proposal
 // and how to approve it.
-func (s *API) propose(
+func (s *ApprovalHandlers) propose(
 	ctx context.Context, c web.Context, action string, parameters any, by adminapi.AskedBy,
 ) (none adminapi.Approval, _ error) {
 	if limit := int64(quorum.MaxLifetime / time.Second); by.Lifetime < 0 || by.Lifetime > limit {
@@ -120,7 +145,7 @@ func approvalOf(a *admin.Approval) adminapi.Approval {
 	return out
 }
 
-func (s *API) approvals(ctx context.Context, c web.Context) (none adminapi.ApprovalList, _ error) {
+func (s *ApprovalHandlers) approvals(ctx context.Context, c web.Context) (none adminapi.ApprovalList, _ error) {
 	values, err := web.ReadQuery(c, "state")
 	if err != nil {
 		return none, err
@@ -152,7 +177,7 @@ func (s *API) approvals(ctx context.Context, c web.Context) (none adminapi.Appro
 	return out, nil
 }
 
-func (s *API) approval(ctx context.Context, c web.Context) (adminapi.Approval, error) {
+func (s *ApprovalHandlers) approval(ctx context.Context, c web.Context) (adminapi.Approval, error) {
 	a, err := s.reviewed(c)
 	if err != nil {
 		return adminapi.Approval{}, err
@@ -166,7 +191,7 @@ func (s *API) approval(ctx context.Context, c web.Context) (adminapi.Approval, e
 	return out, nil
 }
 
-func (s *API) briefOf(ctx context.Context, reader admin.Principal, a *admin.Approval) *adminapi.Brief {
+func (s *ApprovalHandlers) briefOf(ctx context.Context, reader admin.Principal, a *admin.Approval) *adminapi.Brief {
 	viewer := request.Viewer{Principal: reader, Decided: a.State != admin.Pending}
 	description := s.Describer.Describe(ctx, a.Asked.Action, a.Parameters)
 	assessment := s.Describer.Assess(ctx, viewer, a.Asked.Action, a.Parameters)
@@ -193,7 +218,7 @@ func inEnglish(phrases []phrase.Phrase) []string {
 }
 
 // reviewed returns the request in the path, if the caller may see it.
-func (s *API) reviewed(c web.Context) (*admin.Approval, error) {
+func (s *ApprovalHandlers) reviewed(c web.Context) (*admin.Approval, error) {
 	a, err := s.Approvals.Show(c.Request().Context(), c.Param("id"))
 	if err != nil {
 		return nil, err
@@ -205,7 +230,7 @@ func (s *API) reviewed(c web.Context) (*admin.Approval, error) {
 }
 
 // proveApproval handles [adminapi.ProveApproval]. Whoever may see a request gets its proof, even without access to the audit log.
-func (s *API) proveApproval(c web.Context) error {
+func (s *ApprovalHandlers) proveApproval(c web.Context) error {
 	a, err := s.reviewed(c)
 	if err != nil {
 		return err
@@ -218,7 +243,7 @@ func (s *API) proveApproval(c web.Context) error {
 	return web.ServeBytes(c, "application/json", bundle, time.Time{}, 0)
 }
 
-func (s *API) vote(ctx context.Context, c web.Context, body adminapi.VoteRequest) (none adminapi.Approval, _ error) {
+func (s *ApprovalHandlers) vote(ctx context.Context, c web.Context, body adminapi.VoteRequest) (none adminapi.Approval, _ error) {
 	d, err := quorum.ParseVote(body.Decision)
 	if err != nil {
 		return none, problem.New(problem.BadProposal, "%v", err).At("/decision", "")
@@ -238,7 +263,7 @@ func (s *API) vote(ctx context.Context, c web.Context, body adminapi.VoteRequest
 	return approvalOf(a), nil
 }
 
-func (s *API) cancelApproval(ctx context.Context, c web.Context, body api.ReasonRequest) (adminapi.Approval, error) {
+func (s *ApprovalHandlers) cancelApproval(ctx context.Context, c web.Context, body api.ReasonRequest) (adminapi.Approval, error) {
 	if err := web.CheckReason("reason", body.Reason); err != nil {
 		return adminapi.Approval{}, err
 	}
@@ -251,7 +276,7 @@ func (s *API) cancelApproval(ctx context.Context, c web.Context, body api.Reason
 }
 
 // addTerms handles [adminapi.AddTerms]. It stores nothing.
-func (s *API) addTerms(ctx context.Context, _ web.Context, draft adminapi.Draft) (adminapi.Draft, error) {
+func (s *ApprovalHandlers) addTerms(ctx context.Context, _ web.Context, draft adminapi.Draft) (adminapi.Draft, error) {
 	parameters, err := s.Approvals.WithTerms(ctx, draft.Action, draft.Parameters)
 	if err != nil {
 		return adminapi.Draft{}, err
@@ -259,11 +284,11 @@ func (s *API) addTerms(ctx context.Context, _ web.Context, draft adminapi.Draft)
 	return adminapi.Draft{Action: draft.Action, Parameters: parameters}, nil
 }
 
-func (s *API) signingLimits(ctx context.Context, _ web.Context) (adminapi.SigningLimits, error) {
+func (s *ApprovalHandlers) signingLimits(ctx context.Context, _ web.Context) (adminapi.SigningLimits, error) {
 	return s.Limits.Report(ctx)
 }
 
 // proposeAction handles [adminapi.Propose]: any operation that officers decide on.
-func (s *API) proposeAction(ctx context.Context, c web.Context, body adminapi.ProposalRequest) (none adminapi.Approval, _ error) {
+func (s *ApprovalHandlers) proposeAction(ctx context.Context, c web.Context, body adminapi.ProposalRequest) (none adminapi.Approval, _ error) {
 	return s.propose(ctx, c, body.Action, body.Parameters, body.AskedBy)
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -38,7 +39,22 @@ type AuditLog interface {
 	Erase(ctx context.Context, which audit.Selection, reason, requester, client string) (erased int, err error)
 }
 
-func (s *API) auditLogRoutes() []web.Route {
+// AuditLogHandlers has the routes for the audit log.
+type AuditLogHandlers struct {
+	AuditLog   AuditLog
+	AuditTasks AuditTasks
+	Why        Why
+
+	site web.Site
+}
+
+// Routes implements [web.Handlers].
+func (s *AuditLogHandlers) Routes(site web.Site) []web.Route {
+	s.site = site
+	return slices.Concat(s.auditLogRoutes(), s.feedRoutes(), s.auditTaskRoutes())
+}
+
+func (s *AuditLogHandlers) auditLogRoutes() []web.Route {
 	return []web.Route{
 		web.Custom(api.ProveCertificate.Operation, s.proof),
 		web.Custom(api.BundleCertificate.Operation, s.publicBundle),
@@ -57,7 +73,7 @@ func (s *API) auditLogRoutes() []web.Route {
 
 // findEntries handles [api.FindEntries]: it returns a full page, or as much as was found within the request's time
 // limit.
-func (s *API) findEntries(ctx context.Context, c web.Context) (none api.EntryList, _ error) {
+func (s *AuditLogHandlers) findEntries(ctx context.Context, c web.Context) (none api.EntryList, _ error) {
 	asked, err := web.ReadQuery(c, "op", "outcome", "key", "member", "serial", "requester", "since", "until", "before", "limit")
 	if err != nil {
 		return none, err
@@ -165,7 +181,7 @@ func entryOf(f audit.Found) api.Entry {
 }
 
 // proofBundle handles [api.BundleEntry]: the proof of an entry with what chancery-verify needs.
-func (s *API) proofBundle(c web.Context) error {
+func (s *AuditLogHandlers) proofBundle(c web.Context) error {
 	index, err := indexOf(c)
 	if err != nil {
 		return err
@@ -190,7 +206,7 @@ func indexOf(c web.Context) (uint64, error) {
 }
 
 // checkpoint handles [api.Checkpoint] (C2SP tlog-checkpoint).
-func (s *API) checkpoint(c web.Context) error {
+func (s *AuditLogHandlers) checkpoint(c web.Context) error {
 	note, err := s.AuditLog.Checkpoint(c.Request().Context())
 	if err != nil {
 		return err
@@ -200,7 +216,7 @@ func (s *API) checkpoint(c web.Context) error {
 
 // proof handles [api.ProveCertificate] (C2SP tlog-proof). It is public: only those who have the certificate
 // know its serial, and they may check it.
-func (s *API) proof(c web.Context) error {
+func (s *AuditLogHandlers) proof(c web.Context) error {
 	text, err := s.AuditLog.Proof(c.Request().Context(), c.Param("serial"))
 	if err != nil {
 		return err
@@ -208,7 +224,7 @@ func (s *API) proof(c web.Context) error {
 	return web.ServeBytes(c, "text/plain; charset=utf-8", text, time.Time{}, 0)
 }
 
-func (s *API) publicBundle(c web.Context) error {
+func (s *AuditLogHandlers) publicBundle(c web.Context) error {
 	text, err := s.AuditLog.PublicBundle(c.Request().Context(), c.Param("serial"))
 	if err != nil {
 		return err
@@ -217,7 +233,7 @@ func (s *API) publicBundle(c web.Context) error {
 }
 
 // leafProof handles [api.ProveEntry]: the proof of any entry, for callers who may see the audit log.
-func (s *API) leafProof(c web.Context) error {
+func (s *AuditLogHandlers) leafProof(c web.Context) error {
 	index, err := indexOf(c)
 	if err != nil {
 		return err
@@ -229,7 +245,7 @@ func (s *API) leafProof(c web.Context) error {
 	return web.ServeBytes(c, "text/plain; charset=utf-8", proof, time.Time{}, 0)
 }
 
-func (s *API) useBundle(c web.Context) error {
+func (s *AuditLogHandlers) useBundle(c web.Context) error {
 	missing := problem.New(problem.NotFound, "there is no such use; give the index of a batch's done entry and a position in it, from 0")
 	index, badIndex := strconv.ParseUint(c.Param("index"), 10, 63)
 	position, badPosition := strconv.ParseUint(c.Param("use"), 10, 8)

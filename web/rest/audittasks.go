@@ -22,7 +22,7 @@ type AuditTasks interface {
 	Discard(requester, id string) error
 }
 
-func (s *API) auditTaskRoutes() []web.Route {
+func (s *AuditLogHandlers) auditTaskRoutes() []web.Route {
 	return []web.Route{
 		web.Action(api.StartAuditTask, s.startAuditTask),
 		web.Query(api.ShowAuditTask, s.showAuditTask),
@@ -31,7 +31,7 @@ func (s *API) auditTaskRoutes() []web.Route {
 	}
 }
 
-func (s *API) startAuditTask(_ context.Context, c web.Context, order api.AuditOrder) (api.AuditTask, error) {
+func (s *AuditLogHandlers) startAuditTask(_ context.Context, c web.Context, order api.AuditOrder) (api.AuditTask, error) {
 	task, err := s.AuditTasks.Start(web.Requester(c), order)
 	if err != nil {
 		return api.AuditTask{}, auditTaskProblem(err)
@@ -39,7 +39,7 @@ func (s *API) startAuditTask(_ context.Context, c web.Context, order api.AuditOr
 	return task, nil
 }
 
-func (s *API) showAuditTask(_ context.Context, c web.Context) (api.AuditTask, error) {
+func (s *AuditLogHandlers) showAuditTask(_ context.Context, c web.Context) (api.AuditTask, error) {
 	task, err := s.AuditTasks.Task(web.Requester(c), c.Param("id"))
 	if err != nil {
 		return api.AuditTask{}, auditTaskProblem(err)
@@ -48,7 +48,7 @@ func (s *API) showAuditTask(_ context.Context, c web.Context) (api.AuditTask, er
 }
 
 // downloadAuditTask handles [api.DownloadAuditTask]. A client whose download was interrupted can ask for the rest as a range.
-func (s *API) downloadAuditTask(c web.Context) error {
+func (s *AuditLogHandlers) downloadAuditTask(c web.Context) error {
 	task, file, err := s.AuditTasks.File(web.Requester(c), c.Param("id"))
 	if err != nil {
 		return auditTaskProblem(err)
@@ -65,7 +65,7 @@ func (s *API) downloadAuditTask(c web.Context) error {
 	return nil
 }
 
-func (s *API) discardAuditTask(_ context.Context, c web.Context, _ api.Empty) error {
+func (s *AuditLogHandlers) discardAuditTask(_ context.Context, c web.Context, _ api.Empty) error {
 	if err := s.AuditTasks.Discard(web.Requester(c), c.Param("id")); err != nil {
 		return auditTaskProblem(err)
 	}

@@ -16,7 +16,15 @@ type BackupSets interface {
 	WriteAll(ctx context.Context, startOver bool) []hsmapi.BackupSet
 }
 
-func (s *API) backupRoutes() []web.Route {
+// BackupHandlers has the routes for backups.
+type BackupHandlers struct {
+	Tokens     Tokens
+	Backups    Backups
+	BackupSets BackupSets
+}
+
+// Routes implements [web.Handlers].
+func (s *BackupHandlers) Routes(web.Site) []web.Route {
 	return []web.Route{
 		web.Action(hsmapi.CreateBackup, s.writeSets),
 		web.Query(hsmapi.ListBackupHSMs, s.listBackups),
@@ -36,7 +44,7 @@ type Backups interface {
 	Verify(ctx context.Context, name string) ([]hsmstore.BackupCheck, error)
 }
 
-func (s *API) listBackups(ctx context.Context, _ web.Context) (hsmapi.BackupRecipients, error) {
+func (s *BackupHandlers) listBackups(ctx context.Context, _ web.Context) (hsmapi.BackupRecipients, error) {
 	list, err := s.Backups.Recipients(ctx)
 	if err != nil {
 		return hsmapi.BackupRecipients{}, problem.ForHSM(err)
@@ -46,7 +54,7 @@ func (s *API) listBackups(ctx context.Context, _ web.Context) (hsmapi.BackupReci
 
 // backupCandidate handles [hsmapi.ShowBackupCandidate]: a configured token, as the parameters of a
 // backup-recipient proposal.
-func (s *API) backupCandidate(ctx context.Context, c web.Context) (admin.RecipientParameters, error) {
+func (s *BackupHandlers) backupCandidate(ctx context.Context, c web.Context) (admin.RecipientParameters, error) {
 	p, err := s.Tokens.BackupCandidate(ctx, c.Param("name"))
 	if err != nil {
 		return admin.RecipientParameters{}, problem.ForHSM(err)
@@ -54,7 +62,7 @@ func (s *API) backupCandidate(ctx context.Context, c web.Context) (admin.Recipie
 	return p, nil
 }
 
-func (s *API) makeManifest(ctx context.Context, c web.Context, _ api.Empty) (hsmapi.BackupManifest, error) {
+func (s *BackupHandlers) makeManifest(ctx context.Context, c web.Context, _ api.Empty) (hsmapi.BackupManifest, error) {
 	m, err := s.Backups.Manifest(ctx, c.Param("name"))
 	if err != nil {
 		return hsmapi.BackupManifest{}, problem.ForHSM(err)
@@ -63,7 +71,7 @@ func (s *API) makeManifest(ctx context.Context, c web.Context, _ api.Empty) (hsm
 	return m, nil
 }
 
-func (s *API) verifyBackup(ctx context.Context, c web.Context, _ api.Empty) (hsmapi.BackupChecks, error) {
+func (s *BackupHandlers) verifyBackup(ctx context.Context, c web.Context, _ api.Empty) (hsmapi.BackupChecks, error) {
 	checks, err := s.Backups.Verify(ctx, c.Param("name"))
 	if err != nil {
 		return hsmapi.BackupChecks{}, problem.ForHSM(err)
@@ -72,7 +80,7 @@ func (s *API) verifyBackup(ctx context.Context, c web.Context, _ api.Empty) (hsm
 	return hsmapi.BackupChecks{Keys: checks}, nil
 }
 
-func (s *API) writeSets(ctx context.Context, _ web.Context, body hsmapi.WriteBackup) (hsmapi.BackupSets, error) {
+func (s *BackupHandlers) writeSets(ctx context.Context, _ web.Context, body hsmapi.WriteBackup) (hsmapi.BackupSets, error) {
 	written := s.BackupSets.WriteAll(ctx, body.StartOver)
 	if len(written) == 0 {
 		return hsmapi.BackupSets{}, problem.New(problem.HSMConflict,

@@ -22,7 +22,7 @@ type SSHRevocations interface {
 	BlockedKeys(ctx context.Context) ([]api.BlockedKey, error)
 }
 
-func (s *API) blockedKeyRoutes() []web.Route {
+func (s *CertificateHandlers) blockedKeyRoutes() []web.Route {
 	return []web.Route{
 		web.Query(api.ListBlockedKeys, s.blockedKeys),
 		web.Action(api.BlockKey, s.blockKey),
@@ -30,7 +30,7 @@ func (s *API) blockedKeyRoutes() []web.Route {
 	}
 }
 
-func (s *API) blockedKeys(ctx context.Context, c web.Context) (api.BlockedPage, error) {
+func (s *CertificateHandlers) blockedKeys(ctx context.Context, c web.Context) (api.BlockedPage, error) {
 	var before uint64
 	values, err := url.ParseQuery(c.Request().URL.RawQuery)
 	for name := range values {
@@ -70,7 +70,7 @@ func (s *API) blockedKeys(ctx context.Context, c web.Context) (api.BlockedPage, 
 }
 
 // blockKey handles [api.BlockKey]. It is safe to repeat.
-func (s *API) blockKey(ctx context.Context, c web.Context, body api.BlockRequest) (api.ChangedKey, error) {
+func (s *CertificateHandlers) blockKey(ctx context.Context, c web.Context, body api.BlockRequest) (api.ChangedKey, error) {
 	key, err := certsearch.KeyOf(body.Key)
 	if err != nil {
 		return api.ChangedKey{}, err
@@ -79,7 +79,7 @@ func (s *API) blockKey(ctx context.Context, c web.Context, body api.BlockRequest
 	return s.changeKey(ctx, c, key, body.Reason, s.Revoker.BlockKey)
 }
 
-func (s *API) unblockKey(ctx context.Context, c web.Context, body api.ReasonRequest) (api.ChangedKey, error) {
+func (s *CertificateHandlers) unblockKey(ctx context.Context, c web.Context, body api.ReasonRequest) (api.ChangedKey, error) {
 	key, err := hex.DecodeString(c.Param("key"))
 	if err != nil || len(key) != 32 {
 		return api.ChangedKey{}, problem.New(problem.NotFound,
@@ -90,7 +90,7 @@ func (s *API) unblockKey(ctx context.Context, c web.Context, body api.ReasonRequ
 }
 
 // changeKey blocks or unblocks a key.
-func (s *API) changeKey(
+func (s *CertificateHandlers) changeKey(
 	ctx context.Context, c web.Context, key [32]byte, reason string, change func(context.Context, revocation.KeyChange) error,
 ) (api.ChangedKey, error) {
 	if strings.TrimSpace(reason) == "" || len(reason) > ca.MaxKeyReason {

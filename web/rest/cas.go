@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"chancery/api"
@@ -18,11 +19,28 @@ import (
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
 	"chancery/internal/serial"
+	"chancery/ops/algorithms"
+	"chancery/ops/ra"
 	"chancery/web"
 	"chancery/web/problem"
 )
 
-func (s *API) caRoutes() []web.Route {
+// CAHandlers has the routes for CAs, their replacement, and the algorithms in use.
+type CAHandlers struct {
+	RA         *ra.Service
+	Registry   Registry
+	Algorithms *algorithms.Service
+
+	site web.Site
+}
+
+// Routes implements [web.Handlers].
+func (s *CAHandlers) Routes(site web.Site) []web.Route {
+	s.site = site
+	return slices.Concat(s.earlyRenewalRoutes(), s.caRoutes(), s.algorithmRoutes())
+}
+
+func (s *CAHandlers) caRoutes() []web.Route {
 	return []web.Route{
 		web.Query(api.ListIssuers, s.issuers),
 		web.Query(api.ShowReplacement, s.replacement),
@@ -33,7 +51,7 @@ func (s *API) caRoutes() []web.Route {
 	}
 }
 
-func (s *API) issuers(ctx context.Context, c web.Context) (none api.IssuerList, _ error) {
+func (s *CAHandlers) issuers(ctx context.Context, c web.Context) (none api.IssuerList, _ error) {
 	found, err := s.RA.Issuers(ctx, web.Principal(c))
 	if err != nil {
 		return none, err
@@ -119,7 +137,7 @@ func subordinateOf(s ca.Subordinate) api.Subordinate {
 }
 
 // importCertificates handles [api.ImportCertificates]. It is safe to repeat.
-func (s *API) importCertificates(c web.Context) error {
+func (s *CAHandlers) importCertificates(c web.Context) error {
 	issuer, err := s.RA.ManageIssuer(web.Caller(c), c.Param("name"))
 	if err != nil {
 		return err
@@ -175,7 +193,7 @@ func (s *API) importCertificates(c web.Context) error {
 }
 
 // importCRL handles [api.ImportCRL]. It is safe to repeat.
-func (s *API) importCRL(c web.Context) error {
+func (s *CAHandlers) importCRL(c web.Context) error {
 	issuer, err := s.RA.ManageIssuer(web.Caller(c), c.Param("name"))
 	if err != nil {
 		return err

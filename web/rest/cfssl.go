@@ -44,7 +44,7 @@ func cfsslOK(result any) cfsslAnswer {
 	return cfsslAnswer{Success: true, Result: result, Errors: []string{}, Messages: []string{}}
 }
 
-func (s *API) cfsslInfo(ctx context.Context, _ web.Context, body info.Req) (none cfsslAnswer, _ error) {
+func (s *CertificateHandlers) cfsslInfo(ctx context.Context, _ web.Context, body info.Req) (none cfsslAnswer, _ error) {
 	der, err := s.Registry.IssuerCertificate(body.Label)
 	if err != nil {
 		return none, err
@@ -87,11 +87,11 @@ func (r *cfsslSignRequest) memberOfProfile() string {
 	return ""
 }
 
-func (s *API) cfsslSign(ctx context.Context, c web.Context, body cfsslSignRequest) (cfsslAnswer, error) {
+func (s *CertificateHandlers) cfsslSign(ctx context.Context, c web.Context, body cfsslSignRequest) (cfsslAnswer, error) {
 	return s.cfsslIssue(ctx, c, web.Principal(c), body)
 }
 
-func (s *API) cfsslIssue(ctx context.Context, c web.Context, who admin.Principal, body cfsslSignRequest) (none cfsslAnswer, _ error) {
+func (s *CertificateHandlers) cfsslIssue(ctx context.Context, c web.Context, who admin.Principal, body cfsslSignRequest) (none cfsslAnswer, _ error) {
 	by := admin.Caller{Principal: who, Address: web.ClientAddress(c)}
 	order, err := s.RA.NewOrder(ctx, by, cmp.Or(body.Profile, cfsslProfile), body.Label)
 	if err != nil {
@@ -147,7 +147,7 @@ func cfsslVerifies(key []byte, r *auth.AuthenticatedRequest) bool {
 // cfsslAuthSign handles a request whose auth_key comes from an API token.
 //
 // A captured request can be replayed for as long as its token is valid. It yields a certificate for the same key and names.
-func (s *API) cfsslAuthSign(ctx context.Context, c web.Context, body auth.AuthenticatedRequest) (none cfsslAnswer, _ error) {
+func (s *CertificateHandlers) cfsslAuthSign(ctx context.Context, c web.Context, body auth.AuthenticatedRequest) (none cfsslAnswer, _ error) {
 	if !s.CfsslAuth {
 		return none, problem.New(problem.Unauthorized,
 			"this server does not accept cfssl auth keys: its administrator can set cfssl_auth; "+

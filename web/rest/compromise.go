@@ -32,7 +32,7 @@ func readSince(since *time.Time, reason ca.Reason) (time.Time, error) {
 }
 
 // preview handles [api.PreviewCompromise], which changes nothing.
-func (s *API) preview(_ context.Context, c web.Context, body api.CompromiseRequest) (api.CompromiseImpact, error) {
+func (s *CertificateHandlers) preview(_ context.Context, c web.Context, body api.CompromiseRequest) (api.CompromiseImpact, error) {
 	if err := checkSelection(body); err != nil {
 		return api.CompromiseImpact{}, err
 	}

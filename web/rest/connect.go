@@ -10,7 +10,7 @@ import (
 	"chancery/web"
 )
 
-func (s *API) connectionRoutes() []web.Route {
+func (s *ApprovalHandlers) connectionRoutes() []web.Route {
 	return []web.Route{
 		web.Action(opsapi.PlanConnection, s.planConnection),
 		web.Query(opsapi.ShowConnection, s.showConnection),
@@ -18,12 +18,12 @@ func (s *API) connectionRoutes() []web.Route {
 }
 
 // planConnection handles [opsapi.PlanConnection]. It stores nothing.
-func (s *API) planConnection(ctx context.Context, c web.Context, options connect.Options) (connect.Parameters, error) {
+func (s *ApprovalHandlers) planConnection(ctx context.Context, c web.Context, options connect.Options) (connect.Parameters, error) {
 	return s.Connections.Plan(ctx, web.Principal(c).Requester(), options)
 }
 
 // showConnection handles [opsapi.ShowConnection], for the requester.
-func (s *API) showConnection(ctx context.Context, c web.Context) (none opsapi.Connection, _ error) {
+func (s *ApprovalHandlers) showConnection(ctx context.Context, c web.Context) (none opsapi.Connection, _ error) {
 	values, err := web.ReadQuery(c, "token_file", "first_request")
 	if err != nil {
 		return none, err

@@ -15,11 +15,11 @@ type Lineage interface {
 	Find(ctx context.Context, credential string, since time.Time) (opsapi.Descendants, error)
 }
 
-func (s *API) lineageRoutes() []web.Route {
+func (s *AccessHandlers) lineageRoutes() []web.Route {
 	return []web.Route{web.Query(opsapi.ListDescendants, s.listDescendants)}
 }
 
-func (s *API) listDescendants(_ context.Context, c web.Context) (none opsapi.Descendants, _ error) {
+func (s *AccessHandlers) listDescendants(_ context.Context, c web.Context) (none opsapi.Descendants, _ error) {
 	query, err := web.ReadQuery(c, "of", "since")
 	if err != nil {
 		return none, err

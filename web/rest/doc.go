@@ -1,4 +1,5 @@
-// Package rest has the handlers of the REST API that every CA serves, in one file for each topic. [API] holds the services that they call.
+// Package rest has the handlers of the REST API that every CA serves. Each topic has a type, such as [KeyHandlers], that holds
+// the services that its handlers call. [web.New] refuses it if one of them is nil.
 //
 // To add an operation, declare it (package api), write its handler, and add one line to the routes of its topic.
 //

@@ -15,7 +15,7 @@ import (
 )
 
 // manageIssuer returns the caller's permission on an issuer, which must exist.
-func (s *API) manageIssuer(c web.Context, name string) (*ra.IssuerManager, error) {
+func (s *CAHandlers) manageIssuer(c web.Context, name string) (*ra.IssuerManager, error) {
 	issuer, err := s.RA.ManageIssuer(web.Caller(c), name)
 	if err != nil {
 		return nil, err
@@ -26,7 +26,7 @@ func (s *API) manageIssuer(c web.Context, name string) (*ra.IssuerManager, error
 	return issuer, nil
 }
 
-func (s *API) replacement(ctx context.Context, c web.Context) (api.Replacement, error) {
+func (s *CAHandlers) replacement(ctx context.Context, c web.Context) (api.Replacement, error) {
 	name := c.Param("name")
 	r, err := s.RA.Replacement(ctx, web.Principal(c), name)
 	if err != nil {
@@ -53,7 +53,7 @@ func (s *API) replacement(ctx context.Context, c web.Context) (api.Replacement, 
 }
 
 // drill handles [api.RunDrill]: it signs nothing, and may take minutes.
-func (s *API) drill(c web.Context) error {
+func (s *CAHandlers) drill(c web.Context) error {
 	issuer, err := s.manageIssuer(c, c.Param("name"))
 	if err != nil {
 		return err
@@ -85,7 +85,7 @@ func (s *API) drill(c web.Context) error {
 }
 
 // report handles [api.ShowReport]: the bytes whose hash the audit log has.
-func (s *API) report(c web.Context) error {
+func (s *CAHandlers) report(c web.Context) error {
 	entry, err := strconv.ParseUint(c.Param("entry"), 10, 62)
 	if err != nil {
 		return problem.New(problem.BadParameter, "the path must give the number of a report's audit log entry").At("", "entry")

@@ -13,7 +13,7 @@ import (
 	"chancery/web/problem"
 )
 
-func (s *API) earlyRenewalRoutes() []web.Route {
+func (s *CAHandlers) earlyRenewalRoutes() []web.Route {
 	return []web.Route{
 		web.Action(api.RenewEarly, s.renewEarly).Of(feature.ACME).EvenIfOff(), // it is a step of every rotation of a CA
 	}
@@ -21,7 +21,7 @@ func (s *API) earlyRenewalRoutes() []web.Route {
 
 // renewEarly handles [api.RenewEarly]: it tells ACME clients to renew earlier than usual (RFC 9773 §4.2). It is safe to
 // repeat.
-func (s *API) renewEarly(ctx context.Context, c web.Context, body api.RenewalsRequest) (api.RenewalsResult, error) {
+func (s *CAHandlers) renewEarly(ctx context.Context, c web.Context, body api.RenewalsRequest) (api.RenewalsResult, error) {
 	body.Query = strings.TrimSpace(body.Query) // otherwise a blank query next to serials would match everything
 
 	if !exactlyOne(len(body.Serials) > 0, body.Query != "", body.Issuer != "") || len(body.Serials) > web.MaxSerials {

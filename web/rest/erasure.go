@@ -16,7 +16,7 @@ import (
 const maxErase = 1024
 
 // erase handles [api.ErasePersonalData]. The entries stay, with the commitments in them.
-func (s *API) erase(ctx context.Context, c web.Context, body api.EraseRequest) (none api.Erased, _ error) {
+func (s *AuditLogHandlers) erase(ctx context.Context, c web.Context, body api.EraseRequest) (none api.Erased, _ error) {
 	switch {
 	case (body.Entry != nil) == (body.Value != ""):
 		return none, problem.New(problem.BadParameter,

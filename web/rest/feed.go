@@ -15,14 +15,14 @@ const maxSpan = 1024
 
 // feedRoutes serve what an export has beside the entries, so that a verifier can follow the audit log piece by piece. The verifier
 // trusts none of it without the hashes in the entries.
-func (s *API) feedRoutes() []web.Route {
+func (s *AuditLogHandlers) feedRoutes() []web.Route {
 	return []web.Route{
 		web.Custom(api.LedgerRecords.Operation, s.records),
 		web.Custom(api.LedgerAuthorities.Operation, s.authorities),
 	}
 }
 
-func (s *API) records(c web.Context) error {
+func (s *AuditLogHandlers) records(c web.Context) error {
 	asked, err := web.ReadQuery(c, "from", "to")
 	if err != nil {
 		return err
@@ -54,7 +54,7 @@ func indexIn(query url.Values, name string) (uint64, error) {
 	return index, nil
 }
 
-func (s *API) authorities(c web.Context) error {
+func (s *AuditLogHandlers) authorities(c web.Context) error {
 	all, err := s.AuditLog.Authorities(c.Request().Context())
 	if err != nil {
 		return err

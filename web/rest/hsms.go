@@ -15,7 +15,17 @@ import (
 	"chancery/web/problem"
 )
 
-func (s *API) hsmRoutes() []web.Route {
+// HSMHandlers has the routes for HSMs.
+type HSMHandlers struct {
+	Cluster    Cluster
+	Membership Membership
+	Custody    Custody
+	Drift      Drift
+	Tokens     Tokens
+}
+
+// Routes implements [web.Handlers].
+func (s *HSMHandlers) Routes(web.Site) []web.Route {
 	return []web.Route{
 		web.Query(hsmapi.ListHSMs, s.listHSMs),
 		web.Query(hsmapi.ShowHSM, s.showHSM),
@@ -73,7 +83,7 @@ type Drift interface {
 }
 
 // hsms returns the HSMs with that name; "" is all.
-func (s *API) hsms(name string) (out []hsmapi.HSM) {
+func (s *HSMHandlers) hsms(name string) (out []hsmapi.HSM) {
 	out = []hsmapi.HSM{}
 	keys := s.Cluster.Keys()
 	counted := map[string]hsmstore.HSMStats{}
@@ -133,11 +143,11 @@ func (s *API) hsms(name string) (out []hsmapi.HSM) {
 	return out
 }
 
-func (s *API) listHSMs(_ context.Context, _ web.Context) (hsmapi.HSMList, error) {
+func (s *HSMHandlers) listHSMs(_ context.Context, _ web.Context) (hsmapi.HSMList, error) {
 	return hsmapi.HSMList{HSMs: s.hsms("")}, nil
 }
 
-func (s *API) showHSM(_ context.Context, c web.Context) (hsmapi.HSM, error) {
+func (s *HSMHandlers) showHSM(_ context.Context, c web.Context) (hsmapi.HSM, error) {
 	name := c.Param("name")
 	one := s.hsms(name)
 	if len(one) != 1 {
@@ -148,12 +158,12 @@ func (s *API) showHSM(_ context.Context, c web.Context) (hsmapi.HSM, error) {
 	return one[0], nil
 }
 
-func (s *API) drainHSM(ctx context.Context, c web.Context, body hsmapi.DrainRequest) error {
+func (s *HSMHandlers) drainHSM(ctx context.Context, c web.Context, body hsmapi.DrainRequest) error {
 	return problem.ForHSM(s.Membership.Drain(ctx, c.Param("name"), web.ReasonOf(c, body.Reason), body.Force))
 }
 
 // activateHSM handles [hsmapi.ActivateHSM]: it answers when officers can give their shares.
-func (s *API) activateHSM(ctx context.Context, c web.Context, body hsmapi.ActivateRequest) (hsmstore.Collection, error) {
+func (s *HSMHandlers) activateHSM(ctx context.Context, c web.Context, body hsmapi.ActivateRequest) (hsmstore.Collection, error) {
 	if limit := int(hsmstore.MaxActivation / time.Minute); body.Minutes < 0 || body.Minutes > limit {
 		return hsmstore.Collection{}, problem.New(problem.MalformedRequest, "minutes is %d; allowed: 1 to %d, or 0 for %d",
 			body.Minutes, limit, int(hsmstore.DefaultActivation/time.Minute)).At("/minutes", "")
@@ -170,7 +180,7 @@ func (s *API) activateHSM(ctx context.Context, c web.Context, body hsmapi.Activa
 
 // candidate handles [hsmapi.ShowCandidate]: the token of an HSM that the server's configuration names and the cluster does not have, as the
 // parameters of an add-member proposal.
-func (s *API) candidate(ctx context.Context, c web.Context) (admin.HSMParameters, error) {
+func (s *HSMHandlers) candidate(ctx context.Context, c web.Context) (admin.HSMParameters, error) {
 	p, err := s.Tokens.Candidate(ctx, c.Param("name"))
 	if err != nil {
 		return admin.HSMParameters{}, problem.ForHSM(err)
@@ -178,7 +188,7 @@ func (s *API) candidate(ctx context.Context, c web.Context) (admin.HSMParameters
 	return p, nil
 }
 
-func (s *API) candidates(ctx context.Context, _ web.Context) (hsmapi.CandidateList, error) {
+func (s *HSMHandlers) candidates(ctx context.Context, _ web.Context) (hsmapi.CandidateList, error) {
 	names, err := s.Tokens.Candidates(ctx)
 	if err != nil {
 		return hsmapi.CandidateList{}, problem.ForHSM(err)
@@ -187,7 +197,7 @@ func (s *API) candidates(ctx context.Context, _ web.Context) (hsmapi.CandidateLi
 }
 
 // doctor handles [hsmapi.DiagnoseHSM], for HSMs and candidates.
-func (s *API) doctor(ctx context.Context, c web.Context, _ api.Empty) (doctor.Diagnosis, error) {
+func (s *HSMHandlers) doctor(ctx context.Context, c web.Context, _ api.Empty) (doctor.Diagnosis, error) {
 	d, err := s.Tokens.Doctor(ctx, c.Param("name"))
 	if err != nil {
 		return doctor.Diagnosis{}, problem.ForHSM(err)
@@ -196,7 +206,7 @@ func (s *API) doctor(ctx context.Context, c web.Context, _ api.Empty) (doctor.Di
 	return d, nil
 }
 
-func (s *API) verifyKeys(ctx context.Context, _ web.Context, _ api.Empty) (hsmstore.Drift, error) {
+func (s *HSMHandlers) verifyKeys(ctx context.Context, _ web.Context, _ api.Empty) (hsmstore.Drift, error) {
 	d, err := s.Drift.Verify(ctx)
 	if err != nil {
 		return hsmstore.Drift{}, problem.ForHSM(err)
@@ -204,22 +214,22 @@ func (s *API) verifyKeys(ctx context.Context, _ web.Context, _ api.Empty) (hsmst
 	return d, nil
 }
 
-func (s *API) ceremonies(_ context.Context, _ web.Context) (hsmapi.Ceremonies, error) {
+func (s *HSMHandlers) ceremonies(_ context.Context, _ web.Context) (hsmapi.Ceremonies, error) {
 	return hsmapi.Ceremonies{Ceremonies: s.Custody.Collecting()}, nil
 }
 
-func (s *API) giveShare(ctx context.Context, c web.Context, body hsmapi.ShareRequest) error {
+func (s *HSMHandlers) giveShare(ctx context.Context, c web.Context, body hsmapi.ShareRequest) error {
 	return problem.ForHSM(s.Custody.GiveShare(ctx, c.Param("id"), body.Officer, body.Set, body.Box))
 }
 
-func (s *API) deactivate(ctx context.Context, c web.Context, body api.ReasonRequest) error {
+func (s *HSMHandlers) deactivate(ctx context.Context, c web.Context, body api.ReasonRequest) error {
 	return problem.ForHSM(s.Custody.Deactivate(ctx, c.Param("name"), web.ReasonOf(c, body.Reason)))
 }
 
-func (s *API) fence(ctx context.Context, c web.Context, body api.ReasonRequest) error {
+func (s *HSMHandlers) fence(ctx context.Context, c web.Context, body api.ReasonRequest) error {
 	return problem.ForHSM(s.Membership.Fence(ctx, c.Param("name"), web.ReasonOf(c, body.Reason)))
 }
 
-func (s *API) admit(ctx context.Context, c web.Context, body api.ReasonRequest) error {
+func (s *HSMHandlers) admit(ctx context.Context, c web.Context, body api.ReasonRequest) error {
 	return problem.ForHSM(s.Membership.Admit(ctx, c.Param("name"), web.ReasonOf(c, body.Reason)))
 }

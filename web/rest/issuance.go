@@ -3,15 +3,37 @@ package rest
 import (
 	"context"
 	"net/http"
+	"slices"
 
 	"chancery/api"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ops/ra"
 	"chancery/web"
 	"chancery/web/problem"
 )
 
-func (s *API) issuanceRoutes() []web.Route {
+// CertificateHandlers has the routes for issuing, finding and revoking certificates.
+type CertificateHandlers struct {
+	RA              *ra.Service
+	Registry        Registry
+	Inventory       Inventory
+	Catalog         Catalog
+	Revoker         Revoker
+	SSHRevocations  SSHRevocations
+	ServiceAccounts ServiceAccounts
+	CfsslAuth       bool // clients of cfssl may authenticate with a key derived from their token
+
+	site web.Site
+}
+
+// Routes implements [web.Handlers].
+func (s *CertificateHandlers) Routes(site web.Site) []web.Route {
+	s.site = site
+	return slices.Concat(s.issuanceRoutes(), s.searchRoutes(), s.revocationRoutes(), s.blockedKeyRoutes())
+}
+
+func (s *CertificateHandlers) issuanceRoutes() []web.Route {
 	return []web.Route{
 		web.CustomResponse(api.IssueCertificate, s.issue),
 		web.CustomResponse(api.RenewCertificate, s.renew).At(web.ListenerAdmin),
@@ -23,7 +45,7 @@ func (s *API) issuanceRoutes() []web.Route {
 	}
 }
 
-func (s *API) issue(ctx context.Context, c web.Context, body api.IssueRequest) error {
+func (s *CertificateHandlers) issue(ctx context.Context, c web.Context, body api.IssueRequest) error {
 	if body.Profile == "" {
 		return problem.New(problem.BadProfile, "profile is missing; e.g. tls-server; chancery profile list shows all").At("/profile", "")
 	}
@@ -71,7 +93,7 @@ func (s *API) issue(ctx context.Context, c web.Context, body api.IssueRequest) e
 }
 
 // created answers with a new certificate, and with what its CSR asked for in vain.
-func (s *API) created(c web.Context, csr []byte, issued *ca.Certificate) error {
+func (s *CertificateHandlers) created(c web.Context, csr []byte, issued *ca.Certificate) error {
 	left := issued.LeftOut(csr)
 	out := certificateOf(issued)
 	out.LeftOut = left.Texts()
@@ -82,7 +104,7 @@ func (s *API) created(c web.Context, csr []byte, issued *ca.Certificate) error {
 }
 
 // certificateRequest handles [api.ShowCertificateRequest], for the requester.
-func (s *API) certificateRequest(ctx context.Context, c web.Context) (api.CertificateRequest, error) {
+func (s *CertificateHandlers) certificateRequest(ctx context.Context, c web.Context) (api.CertificateRequest, error) {
 	a, err := s.RA.OwnRequest(ctx, web.Principal(c), c.Param("id"))
 	if err != nil {
 		return api.CertificateRequest{}, err

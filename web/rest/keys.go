@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"chancery/api"
+	"chancery/feature"
 	"chancery/hsmstore"
 	"chancery/hsmstore/hsmapi"
 	"chancery/internal/plaintext"
@@ -18,7 +19,21 @@ import (
 	"chancery/web/problem"
 )
 
-func (s *API) keyRoutes() []web.Route {
+// KeyHandlers has the routes for keys and their versions.
+type KeyHandlers struct {
+	Authority Authority
+	Cluster   Cluster
+	Keys      keys.Service
+	Lifecycle Lifecycle
+	Imports   Imports
+	Features  feature.List // all that are declared, whether on or off
+
+	site web.Site
+}
+
+// Routes implements [web.Handlers].
+func (s *KeyHandlers) Routes(site web.Site) []web.Route {
+	s.site = site
 	return []web.Route{
 		web.Query(hsmapi.ListKeys, s.listKeys),
 		web.Action(hsmapi.InspectKey, s.inspectKey),
@@ -49,7 +64,7 @@ type Imports interface {
 }
 
 // listKeys handles [hsmapi.ListKeys].
-func (s *API) listKeys(ctx context.Context, c web.Context) (hsmapi.KeyList, error) {
+func (s *KeyHandlers) listKeys(ctx context.Context, c web.Context) (hsmapi.KeyList, error) {
 	out := hsmapi.KeyList{Keys: []hsmapi.Key{}}
 	all, err := s.Keys.List(ctx)
 	if err != nil {
@@ -71,7 +86,7 @@ func (s *API) listKeys(ctx context.Context, c web.Context) (hsmapi.KeyList, erro
 }
 
 // showKey handles [hsmapi.ShowKey].
-func (s *API) showKey(ctx context.Context, c web.Context) (hsmapi.Key, error) {
+func (s *KeyHandlers) showKey(ctx context.Context, c web.Context) (hsmapi.Key, error) {
 	k, err := s.key(c, c.Param("name"))
 	if err != nil {
 		return hsmapi.Key{}, err
@@ -84,32 +99,34 @@ func (s *API) showKey(ctx context.Context, c web.Context) (hsmapi.Key, error) {
 	return out, nil
 }
 
-func (s *API) disableKey(ctx context.Context, c web.Context, body api.ReasonRequest) error {
+func (s *KeyHandlers) disableKey(ctx context.Context, c web.Context, body api.ReasonRequest) error {
 	return problem.ForHSM(s.keyManager().Disable(ctx, web.Principal(c), c.Param("name"), web.ReasonOf(c, body.Reason)))
 }
 
-func (s *API) enableKey(ctx context.Context, c web.Context, body api.ReasonRequest) error {
+func (s *KeyHandlers) enableKey(ctx context.Context, c web.Context, body api.ReasonRequest) error {
 	return problem.ForHSM(s.keyManager().Enable(ctx, web.Principal(c), c.Param("name"), web.ReasonOf(c, body.Reason)))
 }
 
 // describeKey handles [hsmapi.DescribeKey]. The text is a human-readable note and is not recorded in the audit log.
-func (s *API) describeKey(ctx context.Context, c web.Context, body api.ReasonRequest) error {
+func (s *KeyHandlers) describeKey(ctx context.Context, c web.Context, body api.ReasonRequest) error {
 	return problem.ForHSM(s.keyManager().Describe(ctx, web.Principal(c), c.Param("name"), body.Reason))
 }
 
-func (s *API) keyManager() keys.Manager { return keys.Manager{Keys: s.Keys, Switch: s.Lifecycle} }
+func (s *KeyHandlers) keyManager() keys.Manager {
+	return keys.Manager{Keys: s.Keys, Switch: s.Lifecycle}
+}
 
 // mayManageKey asks before the body is read, so that a refusal comes before any complaint about the body.
-func (s *API) mayManageKey(c web.Context) error {
+func (s *KeyHandlers) mayManageKey(c web.Context) error {
 	return s.Keys.MayManage(c.Request().Context(), web.Principal(c), c.Param("name"))
 }
 
-func (s *API) maySignCSR(c web.Context) error {
+func (s *KeyHandlers) maySignCSR(c web.Context) error {
 	return s.Keys.MaySignCSR(web.Principal(c), c.Param("name"))
 }
 
 // inspectKey handles [hsmapi.InspectKey]: a key generated elsewhere, before it is adopted.
-func (s *API) inspectKey(ctx context.Context, _ web.Context, body hsmapi.InspectRequest) (hsmstore.AdoptReport, error) {
+func (s *KeyHandlers) inspectKey(ctx context.Context, _ web.Context, body hsmapi.InspectRequest) (hsmstore.AdoptReport, error) {
 	id, err := hex.DecodeString(body.CKAID)
 	if err != nil {
 		return hsmstore.AdoptReport{}, problem.New(problem.BadProposal, "cka_id must be hex digits").At("/cka_id", "")
@@ -135,7 +152,7 @@ func (s *API) inspectKey(ctx context.Context, _ web.Context, body hsmapi.Inspect
 
 // openImport handles [hsmapi.OpenImport]: a one-time key to wrap a private key to. The officers decide on the
 // import itself.
-func (s *API) openImport(ctx context.Context, _ web.Context, body hsmapi.ImportRequest) (hsmstore.ImportTerms, error) {
+func (s *KeyHandlers) openImport(ctx context.Context, _ web.Context, body hsmapi.ImportRequest) (hsmstore.ImportTerms, error) {
 	if err := s.requireHSM(body.HSM); err != nil {
 		return hsmstore.ImportTerms{}, err
 	}
@@ -149,12 +166,12 @@ func (s *API) openImport(ctx context.Context, _ web.Context, body hsmapi.ImportR
 }
 
 // closeImport handles [hsmapi.CloseImport].
-func (s *API) closeImport(context.Context, web.Context, api.Empty) error {
+func (s *KeyHandlers) closeImport(context.Context, web.Context, api.Empty) error {
 	return problem.ForHSM(s.Imports.CloseImport())
 }
 
 // createCSR handles [hsmapi.CreateCSR].
-func (s *API) createCSR(ctx context.Context, c web.Context, body hsmapi.CSRRequest) (hsmapi.CSR, error) {
+func (s *KeyHandlers) createCSR(ctx context.Context, c web.Context, body hsmapi.CSRRequest) (hsmapi.CSR, error) {
 	name := c.Param("name")
 	k, err := s.Keys.Find(ctx, name)
 	if err != nil {
@@ -177,7 +194,7 @@ func (s *API) createCSR(ctx context.Context, c web.Context, body hsmapi.CSRReque
 }
 
 // requireHSM returns a problem if a body names no HSM of the cluster, or nil.
-func (s *API) requireHSM(hsm string) error {
+func (s *KeyHandlers) requireHSM(hsm string) error {
 	if slices.ContainsFunc(s.Cluster.HSMs(), func(m hsmstore.HSMStatus) bool { return m.Name == hsm }) {
 		return nil
 	}
@@ -186,7 +203,7 @@ func (s *API) requireHSM(hsm string) error {
 }
 
 // key returns the key of that name, or a not-found problem, also for a caller who may not see it.
-func (s *API) key(c web.Context, name string) (hsmstore.KeyInfo, error) {
+func (s *KeyHandlers) key(c web.Context, name string) (hsmstore.KeyInfo, error) {
 	if k, ok := s.Keys.ClusterKey(web.Principal(c), name); ok {
 		return k, nil
 	}

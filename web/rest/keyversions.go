@@ -13,12 +13,12 @@ import (
 )
 
 // keyInPath returns the key that the path names, or of which it names a version.
-func (s *API) keyInPath(ctx context.Context, c web.Context) (keys.Key, error) {
+func (s *KeyHandlers) keyInPath(ctx context.Context, c web.Context) (keys.Key, error) {
 	return s.Keys.FindFor(ctx, web.Principal(c), c.Param("name"))
 }
 
 // keyActivity handles [opsapi.ShowKeyActivity].
-func (s *API) keyActivity(ctx context.Context, c web.Context) (activity.Report, error) {
+func (s *KeyHandlers) keyActivity(ctx context.Context, c web.Context) (activity.Report, error) {
 	k, err := s.keyInPath(ctx, c)
 	if err != nil {
 		return activity.Report{}, err
@@ -42,7 +42,7 @@ func (s *API) keyActivity(ctx context.Context, c web.Context) (activity.Report, 
 }
 
 // keyImpact handles [opsapi.ShowKeyImpact].
-func (s *API) keyImpact(ctx context.Context, c web.Context) (keys.Impact, error) {
+func (s *KeyHandlers) keyImpact(ctx context.Context, c web.Context) (keys.Impact, error) {
 	k, err := s.keyInPath(ctx, c)
 	if err != nil {
 		return keys.Impact{}, err

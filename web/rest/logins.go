@@ -13,7 +13,7 @@ import (
 	"chancery/web/problem"
 )
 
-func (s *API) loginRoutes() []web.Route {
+func (s *AccessHandlers) loginRoutes() []web.Route {
 	return []web.Route{
 		web.Action(api.StartLogin, s.startLogin),
 		web.Action(api.PollLogin, s.pollLogin),
@@ -25,7 +25,7 @@ func (s *API) loginRoutes() []web.Route {
 // startRate is how many logins anonymous clients may start per second. With the lifetime of a code, it bounds the table.
 const startRate = 10
 
-func (s *API) startLogin(ctx context.Context, c web.Context, body api.LoginRequest) (none api.LoginCode, _ error) {
+func (s *AccessHandlers) startLogin(ctx context.Context, c web.Context, body api.LoginRequest) (none api.LoginCode, _ error) {
 	digest, _ := hex.DecodeString(body.TokenSHA256)
 	if len(digest) != len(logins.Digest{}) || len(body.TokenSHA256) != 2*len(digest) {
 		return none, problem.New(problem.BadParameter, "token_sha256 must be 64 hex digits").At("/token_sha256", "")
@@ -50,7 +50,7 @@ func (s *API) startLogin(ctx context.Context, c web.Context, body api.LoginReque
 	return code, nil
 }
 
-func (s *API) pollLogin(ctx context.Context, _ web.Context, body api.LoginPoll) (api.LoginState, error) {
+func (s *AccessHandlers) pollLogin(ctx context.Context, _ web.Context, body api.LoginPoll) (api.LoginState, error) {
 	one, err := s.Logins.Find(ctx, body.Token)
 	state := "confirmed"
 	switch {
@@ -65,7 +65,7 @@ func (s *API) pollLogin(ctx context.Context, _ web.Context, body api.LoginPoll) 
 	return api.LoginState{State: state}, nil
 }
 
-func (s *API) listLogins(ctx context.Context, c web.Context) (api.LoginList, error) {
+func (s *AccessHandlers) listLogins(ctx context.Context, c web.Context) (api.LoginList, error) {
 	all, err := s.Logins.List(ctx, web.Principal(c))
 	if err != nil {
 		return api.LoginList{}, err
@@ -82,7 +82,7 @@ func (s *API) listLogins(ctx context.Context, c web.Context) (api.LoginList, err
 	return out, nil
 }
 
-func (s *API) revokeLogin(ctx context.Context, c web.Context, body api.ReasonRequest) error {
+func (s *AccessHandlers) revokeLogin(ctx context.Context, c web.Context, body api.ReasonRequest) error {
 	if err := web.CheckReason("reason", body.Reason); err != nil {
 		return err
 	}

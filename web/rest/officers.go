@@ -15,7 +15,7 @@ import (
 	"chancery/web/problem"
 )
 
-func (s *API) officerRoutes() []web.Route {
+func (s *ApprovalHandlers) officerRoutes() []web.Route {
 	return []web.Route{
 		web.Query(adminapi.ListOfficers, s.officers),
 		web.Action(adminapi.Invite, s.invite),
@@ -51,7 +51,7 @@ func enrolmentOf(e admin.Enrolment) adminapi.Enrolment {
 	}
 }
 
-func (s *API) officers(ctx context.Context, c web.Context) (adminapi.OfficerList, error) {
+func (s *ApprovalHandlers) officers(ctx context.Context, c web.Context) (adminapi.OfficerList, error) {
 	h, err := s.Approvals.UserLists(ctx)
 	if err != nil {
 		return adminapi.OfficerList{}, err
@@ -83,7 +83,7 @@ func (s *API) officers(ctx context.Context, c web.Context) (adminapi.OfficerList
 	return out, nil
 }
 
-func (s *API) invite(ctx context.Context, c web.Context, body adminapi.InviteRequest) (none adminapi.Enrolment, _ error) {
+func (s *ApprovalHandlers) invite(ctx context.Context, c web.Context, body adminapi.InviteRequest) (none adminapi.Enrolment, _ error) {
 	if body.Lifetime < 0 || body.Lifetime > web.MaxSeconds {
 		return none, problem.New(problem.BadProposal, "lifetime is in seconds, at most %d", int64(admin.MaxEnrolment/time.Second)).
 			At("/lifetime", "")
@@ -105,7 +105,7 @@ func (s *API) invite(ctx context.Context, c web.Context, body adminapi.InviteReq
 }
 
 // enrolmentLink puts the secret after the #, which browsers keep to themselves (RFC 9110 §7.1), so that it appears in no log.
-func (s *API) enrolmentLink(secret string) string {
+func (s *ApprovalHandlers) enrolmentLink(secret string) string {
 	base := s.site.Base
 	if s.site.Dev { // on http://localhost passkeys work without a trusted root
 		base = s.site.HTTPBase
@@ -113,7 +113,7 @@ func (s *API) enrolmentLink(secret string) string {
 	return base + "/console/enrol#" + secret
 }
 
-func (s *API) enrolmentByID(ctx context.Context, c web.Context) (adminapi.Enrolment, error) {
+func (s *ApprovalHandlers) enrolmentByID(ctx context.Context, c web.Context) (adminapi.Enrolment, error) {
 	e, err := s.Enrolments.Named(ctx, c.Param("id"))
 	if err != nil {
 		return adminapi.Enrolment{}, err
@@ -129,7 +129,7 @@ func (s *API) enrolmentByID(ctx context.Context, c web.Context) (adminapi.Enrolm
 	return out, nil
 }
 
-func (s *API) withdrawEnrolment(ctx context.Context, c web.Context, body api.ReasonRequest) (adminapi.Enrolment, error) {
+func (s *ApprovalHandlers) withdrawEnrolment(ctx context.Context, c web.Context, body api.ReasonRequest) (adminapi.Enrolment, error) {
 	if err := web.CheckReason("reason", body.Reason); err != nil {
 		return adminapi.Enrolment{}, err
 	}

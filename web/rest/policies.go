@@ -14,6 +14,7 @@ import (
 	"chancery/internal/phrase"
 	"chancery/internal/plaintext"
 	"chancery/internal/refusal"
+	"chancery/ops/ra"
 	"chancery/web"
 	"chancery/web/problem"
 )
@@ -28,7 +29,22 @@ type ACMENames interface {
 	ImpliedProvisioner(inForce *policy.Set) ([]byte, error)
 }
 
-func (s *API) policyRoutes() []web.Route {
+// PolicyHandlers has the routes for policies and profiles.
+type PolicyHandlers struct {
+	RA            *ra.Service
+	ACMENames     ACMENames
+	Policies      Policies
+	PolicyPlanner PolicyPlanner
+	Features      feature.List // all that are declared, whether on or off
+
+	site     web.Site
+	withheld map[string]error // the built-in profiles of the features that are off
+}
+
+// Routes implements [web.Handlers].
+func (s *PolicyHandlers) Routes(site web.Site) []web.Route {
+	s.site = site
+	s.withheld = s.Features.WithheldProfiles(site.Features)
 	return []web.Route{
 		web.Query(adminapi.ListPolicies, s.policies),
 		web.Action(adminapi.PlanPolicies, s.planPolicies),
@@ -57,7 +73,7 @@ func documentOf(d policy.Document) adminapi.Policy {
 }
 
 // policies handles [adminapi.ListPolicies]: all policies in force, including built-in ones.
-func (s *API) policies(ctx context.Context, _ web.Context) (adminapi.PolicyList, error) {
+func (s *PolicyHandlers) policies(ctx context.Context, _ web.Context) (adminapi.PolicyList, error) {
 	set, err := s.Policies.InForce(ctx)
 	if err != nil {
 		return adminapi.PolicyList{}, err
@@ -79,7 +95,7 @@ func (s *API) policies(ctx context.Context, _ web.Context) (adminapi.PolicyList,
 	return out, nil
 }
 
-func (s *API) policyVersions(ctx context.Context, c web.Context) (none adminapi.PolicyList, _ error) {
+func (s *PolicyHandlers) policyVersions(ctx context.Context, c web.Context) (none adminapi.PolicyList, _ error) {
 	kind, name := c.Param("kind"), c.Param("name")
 	found, err := s.Policies.Versions(ctx, kind, name)
 	if err != nil {
@@ -126,7 +142,7 @@ func asWord(kind string) string {
 }
 
 // draftPolicy handles [adminapi.DraftPolicy]: it puts nothing into force.
-func (s *API) draftPolicy(ctx context.Context, c web.Context, body adminapi.DraftRequest) (adminapi.Policy, error) {
+func (s *PolicyHandlers) draftPolicy(ctx context.Context, c web.Context, body adminapi.DraftRequest) (adminapi.Policy, error) {
 	d, err := s.Policies.Write(ctx, c.Param("kind"), c.Param("name"), body.Document, web.Principal(c).Requester())
 	if err != nil {
 		return adminapi.Policy{}, policyProblem(err)
@@ -136,7 +152,7 @@ func (s *API) draftPolicy(ctx context.Context, c web.Context, body adminapi.Draf
 }
 
 // planPolicies handles [adminapi.PlanPolicies]: nothing is stored.
-func (s *API) planPolicies(ctx context.Context, c web.Context, body adminapi.PlanRequest) (adminapi.PolicyPlan, error) {
+func (s *PolicyHandlers) planPolicies(ctx context.Context, c web.Context, body adminapi.PlanRequest) (adminapi.PolicyPlan, error) {
 	warnings, err := s.PolicyPlanner.Plan(ctx, web.Principal(c), body.Changes)
 	if err != nil {
 		return adminapi.PolicyPlan{}, err
@@ -145,7 +161,7 @@ func (s *API) planPolicies(ctx context.Context, c web.Context, body adminapi.Pla
 }
 
 // previewProfile handles [adminapi.PreviewProfile]: nothing is signed or stored.
-func (s *API) previewProfile(ctx context.Context, c web.Context, body adminapi.PreviewRequest) (none adminapi.Preview, _ error) {
+func (s *PolicyHandlers) previewProfile(ctx context.Context, c web.Context, body adminapi.PreviewRequest) (none adminapi.Preview, _ error) {
 	previewer, err := s.RA.NewPreviewer(web.Principal(c), c.Param("name"), body.Document)
 	if err != nil {
 		return none, err
@@ -185,7 +201,7 @@ func policyProblem(err error) error {
 
 // shadow handles [adminapi.ShadowProfile]: what a profile would make of requests that another CA answered. Nothing
 // is signed or stored.
-func (s *API) shadow(ctx context.Context, c web.Context, body adminapi.ShadowRequest) (none adminapi.ShadowResults, _ error) {
+func (s *PolicyHandlers) shadow(ctx context.Context, c web.Context, body adminapi.ShadowRequest) (none adminapi.ShadowResults, _ error) {
 	previewer, err := s.RA.NewPreviewer(web.Principal(c), c.Param("name"), body.Document)
 	if err != nil {
 		return none, err

@@ -14,7 +14,7 @@ import (
 
 // renew handles [api.RenewCertificate], on the admin listener: a client that presents a currently valid certificate from this CA gets a new
 // certificate under the same profile: for the same names, the same subject and at most the same lifetime.
-func (s *API) renew(ctx context.Context, c web.Context, body api.RenewRequest) error {
+func (s *CertificateHandlers) renew(ctx context.Context, c web.Context, body api.RenewRequest) error {
 	csr, err := web.ReadCSR(body.CSR)
 	if err != nil {
 		return err
@@ -38,7 +38,7 @@ func (s *API) renew(ctx context.Context, c web.Context, body api.RenewRequest) e
 }
 
 // renewalStatus handles [api.ShowRenewalStatus], on the admin listener.
-func (s *API) renewalStatus(ctx context.Context, c web.Context) (api.RenewalStatus, error) {
+func (s *CertificateHandlers) renewalStatus(ctx context.Context, c web.Context) (api.RenewalStatus, error) {
 	cert := web.Presented(c)
 	if cert == nil {
 		return api.RenewalStatus{}, noCertificateToRenew()

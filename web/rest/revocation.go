@@ -19,7 +19,7 @@ import (
 	"chancery/web/problem"
 )
 
-func (s *API) revocationRoutes() []web.Route {
+func (s *CertificateHandlers) revocationRoutes() []web.Route {
 	return []web.Route{
 		web.Custom(api.RevokeCertificate.Operation, s.revoke),
 		web.Custom(api.ReleaseCertificate.Operation, s.release),
@@ -31,7 +31,7 @@ func (s *API) revocationRoutes() []web.Route {
 
 // revoke handles [api.RevokeCertificate]. A second revocation answers with the first revocation's date and reason, so that a client may
 // repeat a request whose response it lost.
-func (s *API) revoke(c web.Context) error {
+func (s *CertificateHandlers) revoke(c web.Context) error {
 	var body api.RevokeRequest
 	if err := s.readBody(c, &body); err != nil {
 		return err
@@ -81,7 +81,7 @@ func firstCovered(all []*ca.Certificate) []api.Summary {
 
 // readBody reads the body of a request about the certificate in the path. If the path alone shows that the caller may not revoke the
 // certificate, that refusal comes before any complaint about the body.
-func (s *API) readBody(c web.Context, body any) error {
+func (s *CertificateHandlers) readBody(c web.Context, body any) error {
 	if err := s.RA.PrecheckRevocation(c.Request().Context(), web.Principal(c), c.Param("serial")); err != nil {
 		return err
 	}
@@ -96,7 +96,7 @@ func withOutcome(err error, sameKey []api.Summary, already bool) error {
 	return fmt.Errorf("%w: %w", &p, err) // the log and the readiness check need the cause
 }
 
-func (s *API) release(c web.Context) error {
+func (s *CertificateHandlers) release(c web.Context) error {
 	var body api.ReasonRequest
 	if err := s.readBody(c, &body); err != nil {
 		return err
@@ -163,7 +163,7 @@ func readEscaped(body api.BulkRequest, extent revocation.Extent) (ra.Revocation,
 }
 
 // coverage handles [api.PreviewRevocation], which changes nothing.
-func (s *API) coverage(_ context.Context, c web.Context, body api.BulkRequest) (api.Coverage, error) {
+func (s *CertificateHandlers) coverage(_ context.Context, c web.Context, body api.BulkRequest) (api.Coverage, error) {
 	why, err := readBulk(c, body)
 	if err != nil {
 		return api.Coverage{}, err
@@ -194,7 +194,7 @@ func (s *API) coverage(_ context.Context, c web.Context, body api.BulkRequest) (
 	return out, nil
 }
 
-func (s *API) coverFound(ctx context.Context, c web.Context, query string, why ra.Revocation) (ra.Coverage, error) {
+func (s *CertificateHandlers) coverFound(ctx context.Context, c web.Context, query string, why ra.Revocation) (ra.Coverage, error) {
 	selection, err := s.RA.Select(ctx, web.Caller(c), searchOf(query, why))
 	if err != nil {
 		return ra.Coverage{}, err
@@ -207,7 +207,7 @@ func searchOf(query string, why ra.Revocation) ra.Search {
 }
 
 // revokeMany handles [api.RevokeCertificates]. It is safe to repeat.
-func (s *API) revokeMany(ctx context.Context, c web.Context, body api.BulkRequest) error {
+func (s *CertificateHandlers) revokeMany(ctx context.Context, c web.Context, body api.BulkRequest) error {
 	why, err := readBulk(c, body)
 	if err != nil {
 		return err
@@ -248,7 +248,7 @@ func (s *API) revokeMany(ctx context.Context, c web.Context, body api.BulkReques
 const maxSelected = 200_000
 
 // revokeFound revokes the results of a search. The search ends when the client hangs up; the revocation does not.
-func (s *API) revokeFound(ctx context.Context, c web.Context, query string, why ra.Revocation) (ra.BulkOutcome, error) {
+func (s *CertificateHandlers) revokeFound(ctx context.Context, c web.Context, query string, why ra.Revocation) (ra.BulkOutcome, error) {
 	searching, stop := web.UntilHangUp(c)
 	defer stop()
 

@@ -27,7 +27,7 @@ type Catalog interface {
 	Sorted(ctx context.Context, q ca.Query, o catalog.Order) (ca.Page, error)
 }
 
-func (s *API) searchRoutes() []web.Route {
+func (s *CertificateHandlers) searchRoutes() []web.Route {
 	return []web.Route{
 		web.Query(api.ListCertificates, s.listCertificates),
 		web.Query(api.ShowCertificate, s.showCertificate),
@@ -41,7 +41,7 @@ func (s *API) searchRoutes() []web.Route {
 	}
 }
 
-func (s *API) showCertificate(ctx context.Context, c web.Context) (api.CertificateDetail, error) {
+func (s *CertificateHandlers) showCertificate(ctx context.Context, c web.Context) (api.CertificateDetail, error) {
 	found, err := s.RA.Find(ctx, web.Principal(c), c.Param("serial"))
 	if err != nil {
 		return api.CertificateDetail{}, err
@@ -54,7 +54,7 @@ func (s *API) showCertificate(ctx context.Context, c web.Context) (api.Certifica
 }
 
 // evidence handles [api.ShowEvidence]: what the decision to issue is based on.
-func (s *API) evidence(ctx context.Context, c web.Context) (api.Evidence, error) {
+func (s *CertificateHandlers) evidence(ctx context.Context, c web.Context) (api.Evidence, error) {
 	found, err := s.RA.Find(ctx, web.Principal(c), c.Param("serial"))
 	if err != nil {
 		return api.Evidence{}, err
@@ -74,7 +74,7 @@ func (s *API) evidence(ctx context.Context, c web.Context) (api.Evidence, error)
 }
 
 // listCertificates handles [api.ListCertificates]: keyset pages, by default newest first (RFC 8288 for the link).
-func (s *API) listCertificates(ctx context.Context, c web.Context) (api.CertificatePage, error) {
+func (s *CertificateHandlers) listCertificates(ctx context.Context, c web.Context) (api.CertificatePage, error) {
 	q, search, err := readSearch(c, "limit", "before", "name", "q", "sort")
 	if err != nil {
 		return api.CertificatePage{}, err
@@ -99,7 +99,7 @@ func (s *API) listCertificates(ctx context.Context, c web.Context) (api.Certific
 	return p, nil
 }
 
-func (s *API) page(ctx context.Context, q ca.Query, order catalog.Order) (ca.Page, error) {
+func (s *CertificateHandlers) page(ctx context.Context, q ca.Query, order catalog.Order) (ca.Page, error) {
 	if order == "" {
 		return s.Inventory.Certificates(ctx, q)
 	}
@@ -159,7 +159,7 @@ func readSearch(c web.Context, allowed ...string) (q ca.Query, search url.Values
 
 // forEach calls fn for all certificates of a query, page by page: however many there are, few are in memory. The response has
 // begun; when it cannot continue, the connection is cut, so that nobody mistakes a part for the whole.
-func (s *API) forEach(c web.Context, q ca.Query, fn func(*ca.Certificate) error) error {
+func (s *CertificateHandlers) forEach(c web.Context, q ca.Query, fn func(*ca.Certificate) error) error {
 	ctx, cancel := web.UntilHangUp(c)
 	defer cancel()
 
@@ -182,7 +182,7 @@ func (s *API) forEach(c web.Context, q ca.Query, fn func(*ca.Certificate) error)
 	}
 }
 
-func (s *API) export(c web.Context, kind, file string) (ca.Query, error) {
+func (s *CertificateHandlers) export(c web.Context, kind, file string) (ca.Query, error) {
 	q, _, err := readSearch(c, "q")
 	if err != nil {
 		return q, err
@@ -194,7 +194,7 @@ func (s *API) export(c web.Context, kind, file string) (ca.Query, error) {
 	return q, nil
 }
 
-func (s *API) exportJSONL(c web.Context) error {
+func (s *CertificateHandlers) exportJSONL(c web.Context) error {
 	q, err := s.export(c, "application/jsonl", "certificates.jsonl")
 	if err != nil || c.Request().Method == http.MethodHead {
 		return err
@@ -210,7 +210,7 @@ func (s *API) exportJSONL(c web.Context) error {
 }
 
 // exportCSV handles [api.ExportCertificatesCSV] (RFC 4180).
-func (s *API) exportCSV(c web.Context) error {
+func (s *CertificateHandlers) exportCSV(c web.Context) error {
 	q, err := s.export(c, "text/csv; charset=utf-8; header=present", "certificates.csv")
 	if err != nil || c.Request().Method == http.MethodHead {
 		return err
@@ -225,7 +225,7 @@ func (s *API) exportCSV(c web.Context) error {
 // maxDays bounds the days that are counted in one response.
 const maxDays = 400
 
-func (s *API) expiry(ctx context.Context, c web.Context) (api.Expiry, error) {
+func (s *CertificateHandlers) expiry(ctx context.Context, c web.Context) (api.Expiry, error) {
 	days, by := 90, "week"
 	for key, vs := range c.QueryParams() {
 		var err error
@@ -269,7 +269,7 @@ func (s *API) expiry(ctx context.Context, c web.Context) (api.Expiry, error) {
 }
 
 // downloadCertificate sends a certificate as a file in the given format.
-func (s *API) downloadCertificate(kind, suffix string, make func(*ca.Certificate) ([]byte, error)) web.Handler {
+func (s *CertificateHandlers) downloadCertificate(kind, suffix string, make func(*ca.Certificate) ([]byte, error)) web.Handler {
 	return func(c web.Context) error {
 		found, err := s.RA.Find(c.Request().Context(), web.Principal(c), c.Param("serial"))
 		if err != nil {
@@ -301,7 +301,7 @@ func asPKCS7(c *ca.Certificate) ([]byte, error) {
 }
 
 // renewal finds the neighbours of a certificate, among the certificates that the caller may read.
-func (s *API) renewal(ctx context.Context, c web.Context, f *ca.Certificate) (out api.Renewal, err error) {
+func (s *CertificateHandlers) renewal(ctx context.Context, c web.Context, f *ca.Certificate) (out api.Renewal, err error) {
 	r, err := s.Inventory.Renewal(ctx, f)
 	if err != nil {
 		return out, err

@@ -10,15 +10,37 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/adminapi"
+	"chancery/admin/logins"
 	"chancery/admin/workload"
 	"chancery/api"
 	"chancery/feature"
 	"chancery/internal/certfile"
+	"chancery/internal/ratelimit"
+	"chancery/ops/ra"
 	"chancery/web"
 	"chancery/web/problem"
 )
 
-func (s *API) serviceAccountRoutes() []web.Route {
+// AccessHandlers has the routes for service accounts, logins and tokens.
+type AccessHandlers struct {
+	RA              *ra.Service
+	Logins          *logins.Service
+	ServiceAccounts ServiceAccounts
+	Workloads       Workloads
+	Lineage         Lineage
+
+	site           web.Site
+	loginStarts    ratelimit.Budget
+	tokenExchanges ratelimit.Budget
+}
+
+// Routes implements [web.Handlers].
+func (s *AccessHandlers) Routes(site web.Site) []web.Route {
+	s.site = site
+	return slices.Concat(s.serviceAccountRoutes(), s.lineageRoutes(), s.loginRoutes())
+}
+
+func (s *AccessHandlers) serviceAccountRoutes() []web.Route {
 	return []web.Route{
 		web.Custom(api.ExchangeToken.Operation, s.token).Of(feature.Signing),
 		web.Query(adminapi.ListServiceAccounts, s.serviceAccounts),
@@ -37,7 +59,7 @@ type Workloads interface {
 	Record(ctx context.Context, r workload.Refusal) (bool, error)
 }
 
-func (s *API) serviceAccounts(ctx context.Context, _ web.Context) (adminapi.ServiceAccountList, error) {
+func (s *AccessHandlers) serviceAccounts(ctx context.Context, _ web.Context) (adminapi.ServiceAccountList, error) {
 	all, err := s.ServiceAccounts.List(ctx)
 	if err != nil {
 		return adminapi.ServiceAccountList{}, err
@@ -49,7 +71,7 @@ func (s *API) serviceAccounts(ctx context.Context, _ web.Context) (adminapi.Serv
 	return out, nil
 }
 
-func (s *API) makeServiceAccount(
+func (s *AccessHandlers) makeServiceAccount(
 	ctx context.Context, c web.Context, body adminapi.ServiceAccountRequest,
 ) (none adminapi.ServiceAccount, _ error) {
 	if body.Lifetime < 0 || body.Lifetime > web.MaxSeconds {
@@ -89,7 +111,7 @@ func (s *API) makeServiceAccount(
 }
 
 // clientKey reads a client certificate of this CA: SHA-256 of its issuer's SPKI and of its own.
-func (s *API) clientKey(ctx context.Context, text string) (issuer, spki [32]byte, err error) {
+func (s *AccessHandlers) clientKey(ctx context.Context, text string) (issuer, spki [32]byte, err error) {
 	der, err := web.ReadCertificate(text)
 	if err != nil {
 		return issuer, spki, err
@@ -116,7 +138,7 @@ func (s *API) clientKey(ctx context.Context, text string) (issuer, spki [32]byte
 	return sha256.Sum256(over.RawSubjectPublicKeyInfo), sha256.Sum256(cert.RawSubjectPublicKeyInfo), nil
 }
 
-func (s *API) revokeServiceAccount(ctx context.Context, c web.Context, body adminapi.ServiceAccountRevocation) error {
+func (s *AccessHandlers) revokeServiceAccount(ctx context.Context, c web.Context, body adminapi.ServiceAccountRevocation) error {
 	revoke := s.ServiceAccounts.Revoke
 	if body.Replaced {
 		revoke = s.ServiceAccounts.EndOverlap

@@ -21,7 +21,14 @@ type Health interface {
 	Status(ctx context.Context) api.Status
 }
 
-func (s *API) settingsRoutes() []web.Route {
+// NodeHandlers has the routes for the node's health and settings.
+type NodeHandlers struct {
+	Node   Node
+	Health Health
+}
+
+// Routes implements [web.Handlers].
+func (s *NodeHandlers) Routes(web.Site) []web.Route {
 	return []web.Route{
 		web.Query(api.ShowStatus, s.status),
 		web.Query(api.ShowSettings, s.settings),
@@ -29,16 +36,16 @@ func (s *API) settingsRoutes() []web.Route {
 	}
 }
 
-func (s *API) settings(_ context.Context, _ web.Context) (api.Settings, error) {
+func (s *NodeHandlers) settings(_ context.Context, _ web.Context) (api.Settings, error) {
 	return s.Node.Settings(), nil
 }
 
 // status handles [api.ShowStatus]. It answers 200 whatever is broken.
-func (s *API) status(ctx context.Context, _ web.Context) (api.Status, error) {
+func (s *NodeHandlers) status(ctx context.Context, _ web.Context) (api.Status, error) {
 	return s.Health.Status(ctx), nil
 }
 
-func (s *API) testNotification(ctx context.Context, c web.Context, _ api.Empty) (api.Delivery, error) {
+func (s *NodeHandlers) testNotification(ctx context.Context, c web.Context, _ api.Empty) (api.Delivery, error) {
 	known, err := s.Node.TestNotification(ctx, c.Param("target"))
 	switch {
 	case !known:

@@ -15,7 +15,7 @@ const fullTile = 256
 
 // tile handles GET /ledger/tile/<level>/<n>[.p/<w>] and /ledger/tile/entries/<n>[.p/<w>] (C2SP tlog-tiles), for callers who may see the
 // audit log: entries reveal what was signed, and so does their number. What is served never changes, but no shared cache may keep it.
-func (s *API) tile(c web.Context) error {
+func (s *AuditLogHandlers) tile(c web.Context) error {
 	kind, n, w, ok := parseTile(c.Param("*"))
 	if !ok {
 		return problem.New(problem.NotFound,

@@ -27,7 +27,7 @@ const (
 )
 
 // token handles [api.ExchangeToken]: it exchanges the ID token of a build for a token of ours (RFC 8693).
-func (s *API) token(c web.Context) error {
+func (s *AccessHandlers) token(c web.Context) error {
 	var body api.TokenRequest
 	if err := readTokenRequest(c, &body); err != nil {
 		return err
@@ -65,7 +65,7 @@ func (s *API) token(c web.Context) error {
 }
 
 // refuseJob answers as a login does: the job is told what is wrong with its token, and administrators what was expected.
-func (s *API) refuseJob(c web.Context, denied *workload.Denial) error {
+func (s *AccessHandlers) refuseJob(c web.Context, denied *workload.Denial) error {
 	r := workload.Refusal{
 		ID: web.RequestID(c), Path: c.Request().URL.Path, Address: web.ClientAddress(c),
 		Requester: denied.Requester, Told: denied.Told, Cause: denied.Cause,

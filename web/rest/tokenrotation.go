@@ -12,7 +12,7 @@ import (
 	"chancery/web/problem"
 )
 
-func (s *API) rotate(ctx context.Context, c web.Context, body adminapi.RotationRequest) (none adminapi.ServiceAccount, _ error) {
+func (s *AccessHandlers) rotate(ctx context.Context, c web.Context, body adminapi.RotationRequest) (none adminapi.ServiceAccount, _ error) {
 	id := c.Param("id")
 	how := admin.Rotation{Overlap: overlapOf(body.OwnTokenRequest), TokenLifetime: seconds(body.TokenLifetime)}
 	if body.Certificate == "" {
@@ -35,7 +35,7 @@ func (s *API) rotate(ctx context.Context, c web.Context, body adminapi.RotationR
 	return serviceAccountOf(m), nil
 }
 
-func (s *API) renewOwnToken(ctx context.Context, c web.Context, body adminapi.OwnTokenRequest) (none adminapi.ServiceAccount, _ error) {
+func (s *AccessHandlers) renewOwnToken(ctx context.Context, c web.Context, body adminapi.OwnTokenRequest) (none adminapi.ServiceAccount, _ error) {
 	_, presented, _ := strings.Cut(c.Request().Header.Get("Authorization"), " ")
 	token, m, err := s.ServiceAccounts.RenewOwnToken(ctx, presented, overlapOf(body))
 	if errors.Is(err, admin.ErrUnknownServiceAccount) {

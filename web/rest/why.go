@@ -20,7 +20,7 @@ type Why interface {
 }
 
 // why handles [whyapi.FindRecords]. It changes nothing, and is a POST only because a certificate does not fit into a URL.
-func (s *API) why(_ context.Context, c web.Context, q whyapi.Question) (whyapi.Answer, error) {
+func (s *AuditLogHandlers) why(_ context.Context, c web.Context, q whyapi.Question) (whyapi.Answer, error) {
 	if err := checkQuestion(q); err != nil {
 		return whyapi.Answer{}, err
 	}
@@ -60,11 +60,11 @@ func checkQuestion(q whyapi.Question) error {
 	return nil
 }
 
-func (s *API) whyKeys(ctx context.Context, _ web.Context) (whyapi.KeyList, error) {
+func (s *AuditLogHandlers) whyKeys(ctx context.Context, _ web.Context) (whyapi.KeyList, error) {
 	return s.Why.Keys(ctx)
 }
 
 // listEvents handles [whyapi.ListEvents]. It is a POST so that the names that are searched for stay out of the logs of proxies.
-func (s *API) listEvents(ctx context.Context, _ web.Context, q whyapi.EventQuery) (whyapi.EventPage, error) {
+func (s *AuditLogHandlers) listEvents(ctx context.Context, _ web.Context, q whyapi.EventQuery) (whyapi.EventPage, error) {
 	return s.Why.Events(ctx, q)
 }

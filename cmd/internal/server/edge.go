@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"net/http"
+	"slices"
 	"time"
 
 	"chancery/ca/catalog"
@@ -39,13 +40,12 @@ func (s *servingCA) buildEdge(ctx context.Context, pages http.Handler, ofFeature
 	}
 	handlers := []web.Handlers{
 		&web.Mount{Prefix: "/console/", Handler: pages, Pages: true},
-		s.restAPI(),
 		&repository.Handlers{Registry: s.authority.Registry, Publisher: s.crls, Responder: s.ocsp, Keyless: s.keyless},
 		&landing.Handlers{Landing: s.landing},
 		&manual.Handlers{},
 		&downloads.Handlers{Clients: clients.BesideProgram()},
 	}
-	s.edge, err = web.New(cfg, append(handlers, ofFeatures...)...)
+	s.edge, err = web.New(cfg, slices.Concat(handlers, s.restHandlers(), ofFeatures)...)
 	return err
 }
 
@@ -59,23 +59,36 @@ func (s *servingCA) ra() *ra.Service {
 	}
 }
 
-func (s *servingCA) restAPI() *rest.API {
-	return &rest.API{
-		RA: s.ra(), Authority: s.authority, Registry: s.authority.Registry, Inventory: s.authority.Inventory,
-		Catalog: &catalog.Catalog{Storage: s.db.Inventory(), Describe: s.authority.Inventory.Describe},
-		Revoker: s.revoker, SSHRevocations: s.otherKinds.revoked, Algorithms: s.algorithms, ACMENames: s.acmeNames(),
+func (s *servingCA) restHandlers() []web.Handlers {
+	authority := s.ra()
+	keys := s.keyService()
+	tokens := s.tokens()
 
-		Cluster: s.hsm, Membership: s.hsm.Membership, Custody: s.hsm.Custody, Drift: s.hsm.Drift, Tokens: s.tokens(),
-		Keys: s.keyService(), Lifecycle: s.encryption.Switch(s.hsm.Lifecycle), Imports: s.hsm.Imports, Backups: s.backups(),
-		BackupSets: s.sets,
-
-		Approvals: s.approvals, Describer: s.describer(), Limits: s.signingLimits(), Policies: s.policies, PolicyPlanner: s.policyActs(),
-		Connections: s.connections, Enrolments: s.enrolments, Logins: s.logins, ServiceAccounts: s.serviceAccounts, Workloads: s.workloads,
-		Lineage: s.newDescendants(),
-
-		AuditLog: s.auditLog, AuditTasks: s.auditTasks, Why: provenance.In(s.db), Node: s.service(), Health: s.health,
-
-		Features: features.All(), ConnectSite: s.shell(s.landing).Site(), CfsslAuth: s.cfg.CfsslAuth,
+	return []web.Handlers{
+		&rest.CertificateHandlers{
+			RA: authority, Registry: s.authority.Registry, Inventory: s.authority.Inventory,
+			Catalog: &catalog.Catalog{Storage: s.db.Inventory(), Describe: s.authority.Inventory.Describe}, Revoker: s.revoker,
+			SSHRevocations: s.otherKinds.revoked, ServiceAccounts: s.serviceAccounts, CfsslAuth: s.cfg.CfsslAuth,
+		},
+		&rest.CAHandlers{RA: authority, Registry: s.authority.Registry, Algorithms: s.algorithms},
+		&rest.HSMHandlers{Cluster: s.hsm, Membership: s.hsm.Membership, Custody: s.hsm.Custody, Drift: s.hsm.Drift, Tokens: tokens},
+		&rest.KeyHandlers{
+			Authority: s.authority, Cluster: s.hsm, Keys: keys, Lifecycle: s.encryption.Switch(s.hsm.Lifecycle), Imports: s.hsm.Imports,
+			Features: features.All(),
+		},
+		&rest.BackupHandlers{Tokens: tokens, Backups: s.backups(), BackupSets: s.sets},
+		&rest.PolicyHandlers{
+			RA: authority, ACMENames: s.acmeNames(), Policies: s.policies, PolicyPlanner: s.policyActs(), Features: features.All(),
+		},
+		&rest.AuditLogHandlers{AuditLog: s.auditLog, AuditTasks: s.auditTasks, Why: provenance.In(s.db)},
+		&rest.ApprovalHandlers{
+			Keys: keys, Approvals: s.approvals, Describer: s.describer(), Limits: s.signingLimits(), Connections: s.connections,
+			Enrolments: s.enrolments, AuditLog: s.auditLog, Features: features.All(), ConnectSite: s.shell(s.landing).Site(),
+		},
+		&rest.AccessHandlers{
+			RA: authority, Logins: s.logins, ServiceAccounts: s.serviceAccounts, Workloads: s.workloads, Lineage: s.newDescendants(),
+		},
+		&rest.NodeHandlers{Node: s.service(), Health: s.health},
 	}
 }
 

@@ -132,10 +132,9 @@ func (p Parts) NewServer() (*web.Server, error) {
 		PublicURL: p.PublicURL, PublicHTTPURL: p.PublicHTTPURL, Dev: p.Dev, Log: p.Log, GetCertificate: p.GetCertificate,
 	}
 
-	return web.New(cfg,
+	handlers := append(p.restHandlers(credentials, terminals),
 		&web.Mount{Prefix: "/acme/", Handler: p.ACME},
 		&web.Mount{Prefix: "/console/", Handler: p.Console, Pages: true},
-		p.restAPI(credentials, terminals),
 		&acmerest.Handlers{Records: role[acmerest.Records](p.Office), Office: role[acmerest.Office](p.Office)},
 		&signingrest.Signing{
 			Approvals: p.Approvals,
@@ -171,9 +170,10 @@ func (p Parts) NewServer() (*web.Server, error) {
 		&manual.Handlers{},
 		&downloads.Handlers{Clients: p.Clients},
 	)
+	return web.New(cfg, handlers...)
 }
 
-func (p Parts) restAPI(credentials *credential.Checker, terminals *logins.Service) *rest.API {
+func (p Parts) restHandlers(credentials *credential.Checker, terminals *logins.Service) []web.Handlers {
 	registry := role[rest.Registry](p.CA)
 	cluster := role[rest.Cluster](p.HSM)
 	orders := hsmstore.KeyRecord{Name: "orders", Purpose: audit.PurposeEncryption, Algorithm: "HMAC-256", State: hsmstore.KeyUsable}
@@ -186,25 +186,38 @@ func (p Parts) restAPI(credentials *credential.Checker, terminals *logins.Servic
 		CRLImporter: role[ra.CRLImporter](p.CA), Credentials: credentials, RevokeAlone: p.RevokeAlone,
 	}
 
-	return &rest.API{
-		RA: authority, Authority: role[rest.Authority](p.CA), Registry: registry, Inventory: role[rest.Inventory](p.CA),
-		Catalog: tooManyToSort{}, Revoker: role[rest.Revoker](p.CA), SSHRevocations: noSSHRevocations{},
-		ACMENames:  acme.Names{},
-		Algorithms: &algorithms.Service{Certificates: oneLeaf{}, Issuers: issuers, Keys: keys.List, Now: time.Now},
-
-		Cluster: cluster, Membership: role[rest.Membership](p.HSM), Custody: role[rest.Custody](p.HSM), Drift: role[rest.Drift](p.HSM),
-		Tokens: p.Tokens, Keys: keys, Lifecycle: role[rest.Lifecycle](p.HSM), Imports: role[rest.Imports](p.HSM),
-		Backups: p.Backup, BackupSets: fakeBackup{},
-
-		Approvals: p.Approvals, Describer: fakeDescriber{}, Limits: fakeLimits{}, Policies: p.Policies,
-		PolicyPlanner: fakeencryption.Service{},
-		Connections:   fakeencryption.Planner{}, Enrolments: p.Officers, Logins: terminals, ServiceAccounts: p.ServiceAccounts,
-		Workloads: p.Workloads,
-		Lineage:   fakeLineage{},
-
-		AuditLog: p.AuditLog, AuditTasks: faketasks.Queue{}, Why: noRecords{}, Node: fakeNode{}, Health: fakeNode{},
-
-		Features: features.All(), CfsslAuth: p.CfsslAuth,
+	return []web.Handlers{
+		&rest.CertificateHandlers{
+			RA: authority, Registry: registry, Inventory: role[rest.Inventory](p.CA), Catalog: tooManyToSort{},
+			Revoker: role[rest.Revoker](p.CA), SSHRevocations: noSSHRevocations{}, ServiceAccounts: p.ServiceAccounts,
+			CfsslAuth: p.CfsslAuth,
+		},
+		&rest.CAHandlers{
+			RA: authority, Registry: registry,
+			Algorithms: &algorithms.Service{Certificates: oneLeaf{}, Issuers: issuers, Keys: keys.List, Now: time.Now},
+		},
+		&rest.HSMHandlers{
+			Cluster: cluster, Membership: role[rest.Membership](p.HSM), Custody: role[rest.Custody](p.HSM),
+			Drift: role[rest.Drift](p.HSM), Tokens: p.Tokens,
+		},
+		&rest.KeyHandlers{
+			Authority: role[rest.Authority](p.CA), Cluster: cluster, Keys: keys, Lifecycle: role[rest.Lifecycle](p.HSM),
+			Imports: role[rest.Imports](p.HSM), Features: features.All(),
+		},
+		&rest.BackupHandlers{Tokens: p.Tokens, Backups: p.Backup, BackupSets: fakeBackup{}},
+		&rest.PolicyHandlers{
+			RA: authority, ACMENames: acme.Names{}, Policies: p.Policies, PolicyPlanner: fakeencryption.Service{},
+			Features: features.All(),
+		},
+		&rest.AuditLogHandlers{AuditLog: p.AuditLog, AuditTasks: faketasks.Queue{}, Why: noRecords{}},
+		&rest.ApprovalHandlers{
+			Keys: keys, Approvals: p.Approvals, Describer: fakeDescriber{}, Limits: fakeLimits{}, Connections: fakeencryption.Planner{},
+			Enrolments: p.Officers, AuditLog: p.AuditLog, Features: features.All(),
+		},
+		&rest.AccessHandlers{
+			RA: authority, Logins: terminals, ServiceAccounts: p.ServiceAccounts, Workloads: p.Workloads, Lineage: fakeLineage{},
+		},
+		&rest.NodeHandlers{Node: fakeNode{}, Health: fakeNode{}},
 	}
 }
 
