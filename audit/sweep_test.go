@@ -390,7 +390,7 @@ func TestSweeperCounts(t *testing.T) {
 	s := b.sweeping(integrity.SweepOptions{Every: 20 * time.Millisecond, Counts: func(map[uint64]bool) (integrity.CountsReading, error) {
 		asked.Add(1)
 		if r := reading.Load(); r != nil {
-			return integrity.CountsReading{Counts: []integrity.SignatureCount{*r}, Witness: witness{}}, nil
+			return integrity.CountsReading{Counts: []integrity.SignatureCount{*r}, WorkerJournals: witness{}}, nil
 		}
 		return integrity.CountsReading{}, errors.New("line 7: no counts")
 	}})

@@ -86,16 +86,16 @@ func TestDrill(t *testing.T) {
 		t.Errorf("no certificate is refused, want at least one: %+v", toll.Rules)
 	}
 	expect.Equal(t, "the number of replaced certificates", toll.Replaced, 0)
-	at := slices.IndexFunc(toll.Cases, func(c firedrill.TollOfCase) bool { return c.Serial == blocked.Serial })
+	at := slices.IndexFunc(toll.Cases, func(c firedrill.ImpactCase) bool { return c.Serial == blocked.Serial })
 	if at < 0 || toll.Cases[at].Rule != "csr.subjectPublicKeyInfo" || !strings.Contains(toll.Cases[at].Why, "found in a repository") {
 		t.Errorf("the blocked key is not listed: %+v", toll.Rules)
 	}
-	if !slices.ContainsFunc(toll.People, func(c firedrill.TollCount) bool { return c.What == "machine:build" && c.Certificates == 20 }) {
+	if !slices.ContainsFunc(toll.People, func(c firedrill.ImpactCount) bool { return c.What == "machine:build" && c.Certificates == 20 }) {
 		t.Errorf("the people are %+v, want machine:build with 20 certificates", toll.People)
 	}
 
 	r, err := h.Authority.Drills.KeepReport(t.Context(), &firedrill.Report{
-		Issuer: "limited", Successor: "limited-2", Rehearsal: true, By: "officer:ada", Toll: *toll,
+		Issuer: "limited", Successor: "limited-2", Rehearsal: true, By: "officer:ada", Impact: *toll,
 		Pace: firedrill.PaceOf(toll.Certificates, 50),
 	}, "")
 	if err != nil {
@@ -113,7 +113,7 @@ func TestDrill(t *testing.T) {
 		t.Error("the ledger has another hash than the report that is kept")
 	}
 	d := must(firedrill.ReadReport(kept))
-	expect.Equal(t, "the report's number of certificates", d.Toll.Certificates, toll.Certificates)
+	expect.Equal(t, "the report's number of certificates", d.Impact.Certificates, toll.Certificates)
 	if d.Pace.Signing < 3 {
 		t.Errorf("the report's pace is %+v, want at least 3 for signing", d.Pace)
 	}

@@ -21,7 +21,7 @@ import (
 	"chancery/test/kit/await"
 )
 
-var sealMessage = keyuse.SealMessage(keyuse.DomainMessage, keyuse.SealNonce{1})
+var sealMessage = keyuse.DerivationInput(keyuse.DomainMessage, keyuse.DerivationNonce{1})
 
 func hmacOf(key, message []byte) []byte {
 	mac := hmac.New(sha256.New, key)
@@ -61,7 +61,7 @@ func TestEncryptionKey(t *testing.T) {
 			t.Errorf("%s derives %x, %v", hsm, got, err)
 		}
 	}
-	for _, message := range [][]byte{keyalg.CheckText, sealMessage[1:], keyuse.SealMessage(3, keyuse.SealNonce{})} {
+	for _, message := range [][]byte{keyalg.CheckText, sealMessage[1:], keyuse.DerivationInput(3, keyuse.DerivationNonce{})} {
 		if _, err := hsmstore.ForTest(c.Store).SignOn(ctx, k, "m1", 7, message); !errors.Is(err, hsmstore.ErrRefused) {
 			t.Errorf("the worker takes %q: %v", message, err)
 		}

@@ -359,7 +359,7 @@ func (bs *Bootstrap) SealGenesis(ctx context.Context) error {
 	}
 
 	for _, m := range bs.cluster.list() {
-		a, err := statelog.Read(m.cfg.JournalPath + protocol.AccountSuffix)
+		a, err := statelog.Read(m.cfg.JournalPath + protocol.StateLogSuffix)
 		if err != nil {
 			return err
 		}

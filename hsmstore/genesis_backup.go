@@ -137,7 +137,7 @@ func (bs *Bootstrap) wrapToRecipients(ctx context.Context, grant *admin.Grant, s
 // sealRecipient makes the ceremonies on a recipient's token require the officers' signed approval from now on. A recipient has no worker
 // that could record that.
 func sealRecipient(cfg HSMConfig) error {
-	a, err := statelog.Read(cfg.JournalPath + protocol.AccountSuffix)
+	a, err := statelog.Read(cfg.JournalPath + protocol.StateLogSuffix)
 	if err != nil {
 		return err
 	}

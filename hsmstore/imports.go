@@ -50,8 +50,8 @@ type openImport struct {
 	session *ImportSession
 }
 
-// OpenImport is BeginImport for callers that refer to the session by ID later: [Imports.FinishImport].
-func (im *Imports) OpenImport(ctx context.Context, hsm string) (ImportTerms, error) {
+// BeginImportByID is BeginImport for callers that refer to the session by ID later: [Imports.FinishImport].
+func (im *Imports) BeginImportByID(ctx context.Context, hsm string) (ImportTerms, error) {
 	sess, err := im.BeginImport(ctx, hsm)
 	if err != nil {
 		return ImportTerms{}, err
@@ -73,7 +73,7 @@ func (im *Imports) OpenImport(ctx context.Context, hsm string) (ImportTerms, err
 	}, nil
 }
 
-// CloseImport ends the session that [Imports.OpenImport] began; without a session it does nothing.
+// CloseImport ends the session that [Imports.BeginImportByID] began; without a session it does nothing.
 func (im *Imports) CloseImport() error {
 	im.opened.mu.Lock()
 	sess := im.opened.session

@@ -277,7 +277,7 @@ func (cl *cluster) recordActivation(ctx context.Context, m *hsm, op audit.Op, re
 		f.Uint64(audit.TagExpires, uint64(until.Unix()))
 	}
 
-	a, err := statelog.Read(m.cfg.NotesPath() + protocol.AccountSuffix)
+	a, err := statelog.Read(m.cfg.NotesPath() + protocol.StateLogSuffix)
 	if err != nil {
 		return err
 	}
@@ -307,7 +307,7 @@ func (cu *Custody) recordCrashedActivations(ctx context.Context) {
 			continue
 		}
 
-		a, err := statelog.Read(m.cfg.NotesPath() + protocol.AccountSuffix)
+		a, err := statelog.Read(m.cfg.NotesPath() + protocol.StateLogSuffix)
 		if err == nil && a.Active {
 			err = cu.cluster.recordActivation(ctx, m, audit.OpDeactivate, "the server ended while it was active", time.Time{})
 		}

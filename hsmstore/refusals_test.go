@@ -255,7 +255,7 @@ func TestBatchAboveTheHourlyLimitIsRefused(t *testing.T) {
 	must(err)
 
 	begin := func(n int) error {
-		messages := slices.Repeat([][]byte{keyuse.SealMessage(keyuse.DomainMessage, keyuse.SealNonce{})}, n)
+		messages := slices.Repeat([][]byte{keyuse.DerivationInput(keyuse.DomainMessage, keyuse.DerivationNonce{})}, n)
 		op, err := k.BeginUses(t.Context(), hsmstore.SignRequest{Op: audit.OpSeal}, messages, make([]audit.Use, n))
 		if err != nil {
 			return err

@@ -101,6 +101,6 @@ func (cl *cluster) retireHSM(ctx context.Context, m *hsm) {
 }
 
 func (m *hsm) accountIsRetired() bool {
-	a, err := statelog.Read(m.cfg.JournalPath + protocol.AccountSuffix)
+	a, err := statelog.Read(m.cfg.JournalPath + protocol.StateLogSuffix)
 	return err == nil && a.Retired
 }

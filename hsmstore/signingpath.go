@@ -609,7 +609,7 @@ var opKinds = map[audit.Op]keyuse.Kind{
 	audit.OpSSHUser:     keyuse.KindSSH,
 	audit.OpSSHHost:     keyuse.KindSSH,
 
-	audit.OpSeal:           keyuse.KindSeal,
+	audit.OpSeal:           keyuse.KindDerivation,
 	audit.OpDecrypt:        keyuse.KindDecrypt,
 	audit.OpEnvelope:       keyuse.KindEnvelope,
 	audit.OpDigestBatch:    keyuse.KindDigest,

@@ -90,7 +90,7 @@ func TestModuleIgnoresTheHash(t *testing.T) {
 func (c *cluster) checkImportOf(t *testing.T, purpose audit.Purpose, algorithm string, pub crypto.PublicKey, wrappedLength int) error {
 	t.Helper()
 
-	terms, err := c.Store.Imports.OpenImport(t.Context(), "m1")
+	terms, err := c.Store.Imports.BeginImportByID(t.Context(), "m1")
 	must(err)
 	defer func() { expect.Outcome(t, "CloseImport", c.Store.Imports.CloseImport(), "") }()
 
@@ -169,7 +169,7 @@ func TestFailedImportLeavesNothing(t *testing.T) {
 	for what, fault := range map[string]hsmfault.Function{
 		"reading attribute": hsmfault.GetAttributeValue, "creating the public key object": hsmfault.CreateObject,
 	} {
-		terms, err := f.Store.Imports.OpenImport(t.Context(), "m1")
+		terms, err := f.Store.Imports.BeginImportByID(t.Context(), "m1")
 		must(err)
 		wrapping, err := x509.ParsePKIXPublicKey(terms.WrappingKey)
 		must(err)

@@ -38,7 +38,7 @@ func (ck ContentKey) message(key blob.KeyID) []byte {
 	length := binary.BigEndian.AppendUint32(nil, uint32(len(ck.Content)))
 	period := binary.BigEndian.AppendUint32(nil, ck.Period)
 	sum := audit.Digest("content-key", slices.Concat(key[:], length, []byte(ck.Content), ck.ID[:], period))
-	return keyuse.SealMessage(keyuse.DomainNamed, keyuse.SealNonce(sum[:20]))
+	return keyuse.DerivationInput(keyuse.DomainNamed, keyuse.DerivationNonce(sum[:20]))
 }
 
 // Media derives the keys of encrypted media.

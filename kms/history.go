@@ -111,9 +111,20 @@ func (s *Service) events(ctx context.Context, index uint64, intent audit.Leaf, s
 			continue
 		}
 
-		e := Event{Ciphertext: hex.EncodeToString(u.Subject), ClusterKey: name, Action: u.Action, Requester: u.Requester, Time: intent.Time,
-			Note: strings.FieldsFunc(string(u.Note), func(r rune) bool { return r == '\n' }), Erased: !uses.HasNote(i),
-			Related: u.Note.Get(noteRelated), Intent: index, Position: i, Outcome: "done", Done: done}
+		e := Event{
+			Ciphertext: hex.EncodeToString(u.Subject),
+			ClusterKey: name,
+			Action:     u.Action,
+			Requester:  u.Requester,
+			Time:       intent.Time,
+			Note:       strings.FieldsFunc(string(u.Note), func(r rune) bool { return r == '\n' }),
+			Erased:     !uses.HasNote(i),
+			Related:    u.Note.Get(noteRelated),
+			Intent:     index,
+			Position:   i,
+			Outcome:    "done",
+			Done:       done,
+		}
 		switch {
 		case done == 0:
 			e.Outcome = "pending"
@@ -201,14 +212,17 @@ func (s *Service) indexedUnder(ctx context.Context, number int64, subject []byte
 	return page, nil
 }
 
-// Copies returns the IDs of the other ciphertexts that hold the same content through reseals, starting from a page of history.
-// If the content is a data key that has leaked, all of them are affected. It follows at most 50, by the first page of each.
+// maxCopies bounds the ciphertexts that [Service.Copies] follows.
+const maxCopies = 50
+
+// Copies returns the IDs of the other ciphertexts that hold the same content through re-encryption, starting from a page of history.
+// If the content is a data key that has leaked, all of them are affected. It follows at most [maxCopies], by the first page of each.
 func (s *Service) Copies(ctx context.Context, id string, history Page) ([]string, error) {
 	seen := []string{id}
 	copies := []string{}
 	for next := 1; ; next++ {
 		for _, e := range history.Events {
-			if e.Related != "" && e.succeeded() && len(seen) <= 50 && !slices.Contains(seen, e.Related) {
+			if e.Related != "" && e.succeeded() && len(seen) <= maxCopies && !slices.Contains(seen, e.Related) {
 				seen = append(seen, e.Related)
 			}
 		}
@@ -263,7 +277,8 @@ func (s *Service) Pending(ctx context.Context, p admin.Principal, key string, ve
 			return Page{}, err
 		}
 
-		first := last - min(last, 255)
+		const entriesPerRead = 256
+		first := last - min(last, entriesPerRead-1)
 		var entries [][]byte
 		err = s.cfg.Entries.Leaves(ctx, first, last+1, func(_ uint64, b []byte) error {
 			entries = append(entries, bytes.Clone(b))

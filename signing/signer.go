@@ -37,7 +37,7 @@ import (
 var ErrNoKey = errors.New("no such signing key")
 
 // ErrInProgress means that a request with the same Idempotency-Key is in progress.
-var ErrInProgress = clienterror.NewError("a request with the same key is in progress", clienterror.Busy,
+var ErrInProgress = clienterror.New("a request with the same key is in progress", clienterror.Busy,
 	"a request with the same Idempotency-Key is in progress; repeat it to get its signature")
 
 // Keys finds keys of the cluster.

@@ -16,9 +16,9 @@ import (
 
 // Errors from spooling an upload.
 var (
-	ErrDiskFull = clienterror.NewError("the disk for files is full", clienterror.NoRoom,
+	ErrDiskFull = clienterror.New("the disk for files is full", clienterror.NoRoom,
 		"there is no room for the file at the moment; nothing was signed; try again later, or use chancery-sign, which sends no files")
-	ErrCutOff = clienterror.NewError("the upload ended early", clienterror.Incomplete,
+	ErrCutOff = clienterror.New("the upload ended early", clienterror.Incomplete,
 		"the file upload was incomplete; nothing was signed; send it again")
 )
 

@@ -21,7 +21,7 @@ type Stamping struct {
 }
 
 // ErrStamping means that another authority returned no valid time-stamp.
-var ErrStamping = clienterror.NewError("the time-stamping authority returned no time-stamp", clienterror.Unavailable,
+var ErrStamping = clienterror.New("the time-stamping authority returned no time-stamp", clienterror.Unavailable,
 	"the time-stamping authority of this key is not issuing time-stamps at the moment; try again later; the server's log has the cause")
 
 // Stamp implements [Stamps].

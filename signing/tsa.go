@@ -51,11 +51,11 @@ type AuthorityConfig struct {
 }
 
 // ErrClock means that the clock is unreliable, so nothing is stamped.
-var ErrClock = clienterror.NewError("the clock is unreliable", clienterror.Unavailable,
+var ErrClock = clienterror.New("the clock is unreliable", clienterror.Unavailable,
 	"the clock of the time-stamping authority is in doubt, so nothing is time-stamped; tell the operator")
 
 // ErrNoStamps means that the cluster has no key for time-stamps.
-var ErrNoStamps = clienterror.NewError(
+var ErrNoStamps = clienterror.New(
 	"there is no key for time-stamps; officers can generate one: chancery key create tsa --purpose timestamp --algorithm P-256",
 	clienterror.Unavailable,
 	"there is no key for time-stamps here (ML-DSA keys stamp only ML-DSA signatures); ask without one, or have the officers generate one")

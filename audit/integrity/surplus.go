@@ -326,7 +326,7 @@ func (t *Tally) sumBefore(c SignatureCount, skew time.Duration) (e beforeSpan) {
 
 // bounds returns the least and the most signatures that the audit log accounts for in the span of a count. The HSM's clock may be off by
 // skew, so the span is widened for the upper bound and narrowed for the lower.
-func (t *Tally) bounds(c SignatureCount, e beforeSpan, w Witness, skew time.Duration) (least, most uint64) {
+func (t *Tally) bounds(c SignatureCount, e beforeSpan, w WorkerJournals, skew time.Duration) (least, most uint64) {
 	for _, token := range []string{c.Token, ""} {
 		if u := t.uses[keyOnToken{token, c.Key}]; u != nil {
 			most += u.begun.upTo(c.To.Add(skew), true)
@@ -379,9 +379,9 @@ func (t *Tally) Lost() map[uint64]bool {
 	return out
 }
 
-// Witness is what the workers say about the uses of keys. A worker is the process in front of an HSM, and writes a journal of its
+// WorkerJournals is what the workers say about the uses of keys. A worker is the process in front of an HSM, and writes a journal of its
 // own before each signature.
-type Witness interface {
+type WorkerJournals interface {
 	// Exempt reports how often a key was used without an intent, for checkpoints and probes, and how many journals of that
 	// token there are: each node has its own.
 	Exempt(token string, key [32]byte) (n uint64, journals int)
@@ -422,12 +422,12 @@ func (c Comparison) String() string {
 }
 
 // Compare checks a count against the audit log. skew is how far the HSM's clock may be off.
-func (t *Tally) Compare(c SignatureCount, w Witness, skew time.Duration) Comparison {
+func (t *Tally) Compare(c SignatureCount, w WorkerJournals, skew time.Duration) Comparison {
 	return t.compare(c, t.sumBefore(c, skew), w, skew)
 }
 
 // compare is [Tally.Compare] with a given sum of what came before the span.
-func (t *Tally) compare(c SignatureCount, e beforeSpan, w Witness, skew time.Duration) Comparison {
+func (t *Tally) compare(c SignatureCount, e beforeSpan, w WorkerJournals, skew time.Duration) Comparison {
 	out := Comparison{SignatureCount: c, Name: t.names[c.Key]}
 	purpose, known := t.purposes[c.Key]
 	if known && out.Name == "" {
@@ -498,8 +498,8 @@ func (t *Tally) Uncounted(counts []SignatureCount) (out []Comparison) {
 
 // CountsReading is a reading of the HSMs' counters, supplied to a running server.
 type CountsReading struct {
-	Counts  []SignatureCount
-	Witness Witness
+	Counts         []SignatureCount
+	WorkerJournals WorkerJournals
 }
 
 // surplusWatch compares counts with the audit log while the server runs. A surplus that was found stays: the log had recorded every
@@ -560,7 +560,7 @@ func (w *surplusWatch) alarms(t *Tally, r CountsReading) []Alarm {
 			e = base.earlier
 		}
 
-		found := t.compare(span, e, r.Witness, watchSkew)
+		found := t.compare(span, e, r.WorkerJournals, watchSkew)
 		if !found.Surplus {
 			continue
 		}

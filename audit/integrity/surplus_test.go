@@ -8,10 +8,10 @@ import (
 	"chancery/audit"
 )
 
-type noWitness struct{}
+type noJournals struct{}
 
-func (noWitness) Exempt(string, [32]byte) (uint64, int)              { return 0, 0 }
-func (noWitness) Under(string, [32]byte, uint64) (n uint64, ok bool) { return 0, false }
+func (noJournals) Exempt(string, [32]byte) (uint64, int)              { return 0, 0 }
+func (noJournals) Under(string, [32]byte, uint64) (n uint64, ok bool) { return 0, false }
 
 // signed returns a tally in which a key of issuers signed once an hour for so many hours.
 func signed(key [32]byte, begin time.Time, hours int) *Tally {
@@ -45,7 +45,7 @@ func TestSurplusOfOldReading(t *testing.T) {
 		c := SignatureCount{
 			Token: "T1", Key: key, Count: count, From: begin.Add(-time.Hour), To: begin.Add(time.Duration(hour)*time.Hour + time.Minute),
 		}
-		return w.alarms(tally, CountsReading{Counts: []SignatureCount{c}, Witness: noWitness{}})
+		return w.alarms(tally, CountsReading{Counts: []SignatureCount{c}, WorkerJournals: noJournals{}})
 	}
 
 	for _, r := range []struct {
@@ -71,14 +71,14 @@ func TestSurplusAfterTheClockRanAhead(t *testing.T) {
 		at := begin.Add(time.Duration(hour) * time.Hour)
 		signOnce(tally, key, at, at)
 		counts := []SignatureCount{{Token: "T1", Key: key, Count: count, From: begin.Add(-time.Hour), To: at.Add(time.Minute)}}
-		return w.alarms(tally, CountsReading{Counts: counts, Witness: noWitness{}})
+		return w.alarms(tally, CountsReading{Counts: counts, WorkerJournals: noJournals{}})
 	}
 	if a := append(read(4, 0), read(5, 1)...); len(a) != 0 {
 		t.Errorf("as many signatures as are recorded raise the alarms %v, want none", a)
 	}
 
 	total := SignatureCount{Token: "T1", Key: key, Count: 5, To: begin.Add(61 * time.Minute)}
-	if c := tally.Compare(total, noWitness{}, watchSkew); c.Surplus {
+	if c := tally.Compare(total, noJournals{}, watchSkew); c.Surplus {
 		t.Errorf("Compare of the total = %+v, want no surplus", c)
 	}
 	if a := read(7, 2); len(a) != 1 {
@@ -93,7 +93,7 @@ func TestSurplusKeepsTimesAfterAnEntryOfAFrozenNode(t *testing.T) {
 	signOnce(tally, [32]byte{2}, begin, begin)
 	for count, to := range []time.Time{noon.Add(-time.Minute), noon.Add(time.Minute)} {
 		counts := []SignatureCount{{Token: "T1", Key: key, Count: uint64(count), From: begin, To: to}}
-		if a := w.alarms(tally, CountsReading{Counts: counts, Witness: noWitness{}}); len(a) != 0 {
+		if a := w.alarms(tally, CountsReading{Counts: counts, WorkerJournals: noJournals{}}); len(a) != 0 {
 			t.Errorf("a count of %d until %s raises the alarms %v, want none", count, to, a)
 		}
 	}
@@ -112,7 +112,7 @@ func TestSurplusInvented(t *testing.T) {
 		var unknown [32]byte
 		unknown[1] = byte(i)
 		all = append(all, SignatureCount{Token: "T1", Key: unknown, Count: 1, To: begin})
-		w.alarms(tally, CountsReading{Counts: all, Witness: noWitness{}})
+		w.alarms(tally, CountsReading{Counts: all, WorkerJournals: noJournals{}})
 	}
 
 	if len(w.at) > 2*maxCounters || len(w.worst) > maxSurplus {

@@ -3,7 +3,7 @@
 // REST, ACME, EST and all others, and no message reveals a secret or an internal detail (P10).
 //
 // The errors of package ca and of the packages below it are listed in one table. A package higher up, which the table cannot
-// import, declares its errors with [NewError]. A refusal is not answered here: it has its own message, and each protocol's
+// import, declares its errors with [New]. A refusal is not answered here: it has its own message, and each protocol's
 // specification fixes the status of its code.
 package clienterror
 
@@ -81,8 +81,8 @@ type answeredError struct {
 
 func (e *answeredError) Error() string { return e.text }
 
-// NewError returns a sentinel error with the text for the log, and the class and message for callers.
-func NewError(text string, class Class, message string) error {
+// New returns a sentinel error with the text for the log, and the class and message for callers.
+func New(text string, class Class, message string) error {
 	return &answeredError{text: text, answer: Answer{Class: class, Message: message}}
 }
 

@@ -15,7 +15,7 @@ import (
 )
 
 func TestErrorsGetTheAnswerOfTheirCause(t *testing.T) {
-	own := clienterror.NewError("no slot", clienterror.Busy, "wait for a slot")
+	own := clienterror.New("no slot", clienterror.Busy, "wait for a slot")
 	for _, c := range []struct {
 		err                error
 		status, retryAfter int

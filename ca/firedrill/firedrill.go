@@ -1,7 +1,7 @@
 // Package firedrill asks what would become of the certificates of an issuer if its key were compromised now.
 //
 // Each certificate is prepared again, for the same names, subject and public key, as the issuer's successor would issue it, with
-// all checks and lints. A [ca.StandIn] decides, so nothing is signed and nothing changes. The result is a [Toll]: what would renew
+// all checks and lints. A [ca.StandIn] decides, so nothing is signed and nothing changes. The result is an [Impact]: what would renew
 // automatically, what waits for somebody, and what the rules would refuse.
 //
 // A [Report] adds the steps of the replacement and how long it would take. Its hash is recorded in the audit log, so that a signed
@@ -36,30 +36,30 @@ func New(a *ca.Authority, cfg ca.Config) *Service {
 	return &Service{authority: a, cfg: cfg.WithDefaults()}
 }
 
-// Toll is the result of a drill. Certificates that a later certificate has replaced do not count, nor do the certificates of the issuer's
+// Impact is the result of a drill. Certificates that a later certificate has replaced do not count, nor do the certificates of the issuer's
 // OCSP responder, which its successor does not need.
-type Toll struct {
+type Impact struct {
 	Certificates int `json:"certificates"` // the issuer's certificates that are good and in use
 	Renewing     int `json:"renewing"`     // their ACME clients renew when they are told to (RFC 9773)
 	Waiting      int `json:"waiting"`      // would be issued, but someone has to ask
 	Refused      int `json:"refused"`      // would not be issued as they are
 	Replaced     int `json:"replaced"`     // in use, and signed by the successor
 
-	Rules  []TollCount  `json:"rules"`  // the rules that refuse some, the most common first
-	People []TollCount  `json:"people"` // who must reapply, largest count first
-	Cases  []TollOfCase `json:"cases"`  // refused and waiting ones, newest first
-	More   int          `json:"more"`   // cases that are not listed
+	Rules  []ImpactCount `json:"rules"`  // the rules that refuse some, the most common first
+	People []ImpactCount `json:"people"` // who must reapply, largest count first
+	Cases  []ImpactCase  `json:"cases"`  // refused and waiting ones, newest first
+	More   int           `json:"more"`   // cases that are not listed
 }
 
-// TollCount is how many certificates have something in common.
-type TollCount struct {
+// ImpactCount is how many certificates have something in common.
+type ImpactCount struct {
 	What         string `json:"what"`
 	Certificates int    `json:"certificates"`
 	Example      string `json:"example"` // serial, or why
 }
 
-// TollOfCase is a certificate that does not renew automatically.
-type TollOfCase struct {
+// ImpactCase is a certificate that does not renew automatically.
+type ImpactCase struct {
 	Serial    string   `json:"serial"`
 	Names     []string `json:"names"`
 	Profile   string   `json:"profile"`
@@ -68,7 +68,7 @@ type TollOfCase struct {
 	Why       string   `json:"why"`
 }
 
-// Why a certificate waits, in [TollOfCase].
+// Why a certificate waits, in [ImpactCase].
 const (
 	WaitsElsewhere = "another CA, or the ledger before this one, issued it: its holder asks for a new one"
 	WaitsCA        = "it is the certificate of a CA: officers decide about the new one"
@@ -78,7 +78,7 @@ const (
 	WaitsClient    = "its ACME client should have renewed it already, and has not: look whether it still runs"
 )
 
-// Limits on a [Toll]: however many certificates there are, it stays readable.
+// Limits on an [Impact]: however many certificates there are, it stays readable.
 const (
 	maxCases      = 10_000
 	maxCaseText   = 4 << 20 // bytes of all their texts
@@ -89,7 +89,7 @@ const (
 
 // Drill finds out what would become of an issuer's certificates. If successor does not exist yet, it is assumed to be like the
 // issuer. progress, if not nil, is called periodically with the number examined so far.
-func (s *Service) Drill(ctx context.Context, issuer, successor string, progress func(int)) (*Toll, error) {
+func (s *Service) Drill(ctx context.Context, issuer, successor string, progress func(int)) (*Impact, error) {
 	standIn, err := s.authority.StandIn(ctx, issuer, successor)
 	if err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ func (s *Service) Drill(ctx context.Context, issuer, successor string, progress 
 
 	d := drill{
 		keys: s.cfg.Keys, successor: standIn, now: s.cfg.Now(),
-		toll: &Toll{}, rules: map[string]*TollCount{}, people: map[string]*TollCount{},
+		impact: &Impact{}, rules: map[string]*ImpactCount{}, people: map[string]*ImpactCount{},
 	}
 	if progress == nil {
 		progress = func(int) {}
@@ -124,7 +124,7 @@ func (s *Service) Drill(ctx context.Context, issuer, successor string, progress 
 			}
 		}
 
-		progress(d.toll.Certificates)
+		progress(d.impact.Certificates)
 		if q.Before = page.Next; q.Before == 0 {
 			break
 		}
@@ -137,13 +137,13 @@ func (s *Service) Drill(ctx context.Context, issuer, successor string, progress 
 		}
 	}
 
-	d.toll.Rules = ranked(d.rules)
-	d.toll.People = ranked(d.people)
-	if d.toll.Replaced, err = s.InUse(ctx, successor); err != nil {
+	d.impact.Rules = ranked(d.rules)
+	d.impact.People = ranked(d.people)
+	if d.impact.Replaced, err = s.InUse(ctx, successor); err != nil {
 		return nil, err
 	}
 
-	return d.toll, nil
+	return d.impact, nil
 }
 
 // InUse counts the certificates of an issuer that are good and have no later certificate of the same names and profile; 0 if there is no
@@ -179,29 +179,29 @@ type drill struct {
 	keys          ca.Keys
 	successor     *ca.StandIn
 	now           time.Time
-	toll          *Toll
-	rules, people map[string]*TollCount
+	impact        *Impact
+	rules, people map[string]*ImpactCount
 	text          int // bytes of the cases
 }
 
 // examine counts one certificate as refused, waiting or renewing.
 func (d *drill) examine(ctx context.Context, c *ca.Certificate) error {
-	d.toll.Certificates++
+	d.impact.Certificates++
 	waits, err := d.prepareSuccessor(ctx, c)
 	var denial *refusal.Error
 	switch {
 	case errors.As(err, &denial):
-		d.toll.Refused++
+		d.impact.Refused++
 		addToGroup(d.rules, cmp.Or(denial.Field, string(denial.Code)), denial.Detail)
 		d.addCase(c, denial.Field, denial.Detail)
 	case err != nil:
 		return err
 	case waits != "":
-		d.toll.Waiting++
+		d.impact.Waiting++
 		addToGroup(d.people, c.Requester, c.Serial)
 		d.addCase(c, "", waits)
 	default:
-		d.toll.Renewing++
+		d.impact.Renewing++
 	}
 
 	return nil
@@ -243,12 +243,12 @@ func (d *drill) prepareSuccessor(ctx context.Context, c *ca.Certificate) (waits 
 
 // addCase lists a certificate that does not renew automatically, or only counts it once the list is full.
 func (d *drill) addCase(c *ca.Certificate, rule, why string) {
-	if len(d.toll.Cases) == maxCases || d.text > maxCaseText {
-		d.toll.More++
+	if len(d.impact.Cases) == maxCases || d.text > maxCaseText {
+		d.impact.More++
 		return
 	}
 
-	one := TollOfCase{Serial: c.Serial, Names: []string{}, Profile: c.Profile, Requester: c.Requester, Rule: rule, Why: why}
+	one := ImpactCase{Serial: c.Serial, Names: []string{}, Profile: c.Profile, Requester: c.Requester, Rule: rule, Why: why}
 	for i, n := range c.Names {
 		if i == maxCaseNames {
 			one.Names = append(one.Names, fmt.Sprintf("and %d more", len(c.Names)-i))
@@ -259,31 +259,31 @@ func (d *drill) addCase(c *ca.Certificate, rule, why string) {
 	}
 
 	d.text += len(one.Requester) + len(one.Why)
-	d.toll.Cases = append(d.toll.Cases, one)
+	d.impact.Cases = append(d.impact.Cases, one)
 }
 
 // addToGroup increments a group's count. There are few rules, but there may be as many users as certificates. To bound the memory, users
 // after the first 100,000 share one group.
-func addToGroup(in map[string]*TollCount, what, example string) {
+func addToGroup(in map[string]*ImpactCount, what, example string) {
 	c, ok := in[what]
 	if !ok && len(in) >= 100_000 {
 		c, ok = in["others"]
 		what = "others"
 	}
 	if !ok {
-		c = &TollCount{What: what, Example: example}
+		c = &ImpactCount{What: what, Example: example}
 		in[what] = c
 	}
 	c.Certificates++
 }
 
 // ranked lists the largest groups first.
-func ranked(in map[string]*TollCount) []TollCount {
-	out := []TollCount{}
+func ranked(in map[string]*ImpactCount) []ImpactCount {
+	out := []ImpactCount{}
 	for _, c := range in {
 		out = append(out, *c)
 	}
-	slices.SortFunc(out, func(a, b TollCount) int {
+	slices.SortFunc(out, func(a, b ImpactCount) int {
 		return cmp.Or(b.Certificates-a.Certificates, strings.Compare(a.What, b.What))
 	})
 	return out[:min(len(out), maxTollCounts)]

@@ -16,17 +16,17 @@ func TestDrillListIsBounded(t *testing.T) {
 		long.Names = append(long.Names, san.Name{Kind: san.URI, Value: "https://" + strings.Repeat("x", 2000)})
 	}
 
-	toll := &Toll{}
-	d := drill{toll: toll}
+	impact := &Impact{}
+	d := drill{impact: impact}
 	for range 10_000 {
 		d.addCase(long, "", "ask again")
 	}
 
-	b, err := json.Marshal(toll)
+	b, err := json.Marshal(impact)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(b) > 10<<20 || len(toll.Cases) == 0 || len(toll.Cases)+toll.More != 10_000 {
-		t.Errorf("%d octets, %d cases and %d more", len(b), len(toll.Cases), toll.More)
+	if len(b) > 10<<20 || len(impact.Cases) == 0 || len(impact.Cases)+impact.More != 10_000 {
+		t.Errorf("%d octets, %d cases and %d more", len(b), len(impact.Cases), impact.More)
 	}
 }

@@ -30,7 +30,7 @@ type Report struct {
 	Begun     time.Time `json:"begun"`
 	Ended     time.Time `json:"ended"`
 	Steps     []Step    `json:"steps"`
-	Toll      Toll      `json:"toll"`
+	Impact    Impact    `json:"toll"`
 	Pace      Pace      `json:"pace"`
 	Entries   []Entry   `json:"entries"` // of the audit log, oldest first
 }

@@ -193,12 +193,12 @@ func (f *watchFlags) run(ctx context.Context, out, errs io.Writer) error {
 func (f *watchFlags) config() (cfg watch.Config, err error) {
 	cfg = watch.Config{
 		Ledger: strings.ToLower(f.ledger), ReplacementKeys: f.replacements, Folder: f.state,
-		Interest: report.Interest{Keys: f.keys, SelfTests: f.selfTests}, JSON: f.asJSON,
+		Filter: report.Filter{Keys: f.keys, SelfTests: f.selfTests}, JSON: f.asJSON,
 		WitnessName: f.witnessName, Listen: f.listen, Interval: f.interval, Silence: f.silence,
 	}
 
 	for _, name := range f.names {
-		if err := cfg.Interest.Names.Add(name); err != nil {
+		if err := cfg.Filter.Names.Add(name); err != nil {
 			return cfg, fmt.Errorf("--name %q: %w", name, err)
 		}
 	}

@@ -79,7 +79,7 @@ func (s Settings) resource() string {
 }
 
 // ErrUnavailable means that Intune could not be asked.
-var ErrUnavailable = clienterror.NewError("Intune cannot be asked", clienterror.Unavailable,
+var ErrUnavailable = clienterror.New("Intune cannot be asked", clienterror.Unavailable,
 	"Intune cannot be asked at the moment; try again later")
 
 // Why Intune could not be asked. With none of these, the tenant lacks a permission or a licence.

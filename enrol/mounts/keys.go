@@ -15,7 +15,7 @@ import (
 // GeneratedKeys lists the values of [Role.GenerateKey].
 func GeneratedKeys() []string { return slices.Sorted(slices.Values(csr.EveryKeyType)) }
 
-var errGenerating = clienterror.NewError("too many keys are being generated", clienterror.Busy,
+var errGenerating = clienterror.New("too many keys are being generated", clienterror.Busy,
 	"too many keys are being generated; try again, or send a CSR")
 
 // generate makes a key and its CSR, which has no names. An RSA key can take seconds, so only some are made at once.

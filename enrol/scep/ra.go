@@ -61,7 +61,7 @@ func (s *Server) authority(ctx context.Context, p *devices.Provisioner) (ra auth
 }
 
 // errUncertified means that the CA refuses a certificate to the RA's key.
-var errUncertified = clienterror.NewError("the key of SCEP gets no certificate", clienterror.Unavailable,
+var errUncertified = clienterror.New("the key of SCEP gets no certificate", clienterror.Unavailable,
 	"the key to which devices encrypt gets no certificate, so SCEP is out of service; chancery status tells an operator how to fix it")
 
 // uncertified keeps only the text of a refusal, because the device would otherwise be blamed for it.

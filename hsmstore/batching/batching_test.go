@@ -57,7 +57,7 @@ func numbered(n int) []batching.Use {
 	uses := make([]batching.Use, n)
 	for i := range uses {
 		uses[i] = batching.Use{
-			Message: keyuse.SealMessage(keyuse.DomainMessage, keyuse.SealNonce{byte(i)}),
+			Message: keyuse.DerivationInput(keyuse.DomainMessage, keyuse.DerivationNonce{byte(i)}),
 			Action:  "open",
 			Finish:  func([]byte) ([]byte, error) { return []byte{byte(i)}, nil },
 		}

@@ -25,8 +25,8 @@ func (m Approval) For(acts ...string) Approval {
 	return m
 }
 
-// AccountSuffix turns the path of a worker's journal into the path of its state log.
-const AccountSuffix = ".mandates"
+// StateLogSuffix turns the path of a worker's journal into the path of its state log.
+const StateLogSuffix = ".mandates"
 
 // UserListChain is the history of the officers as the server presents it: the first user list, and each approved change since.
 type UserListChain struct {

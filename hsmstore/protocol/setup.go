@@ -49,7 +49,7 @@ type Guard struct {
 func (s Setup) Guarded() bool { return s.Guard != nil }
 
 // Account returns the path of the token's state log.
-func (s Setup) Account() string { return s.Journal + AccountSuffix }
+func (s Setup) Account() string { return s.Journal + StateLogSuffix }
 
 // Authority returns the path of the state log that knows the officers and the signed approvals that were spent. A signer keeps one state
 // log for the whole node, so that a token which is new there does not have to trust the first user list that it is shown.
@@ -89,7 +89,7 @@ func (f SignerFolder) Private() string { return filepath.Join(string(f), "privat
 
 // Authority returns the path of the node's state log.
 func (f SignerFolder) Authority() string {
-	return filepath.Join(f.Journals(), "hsm-signer"+AccountSuffix)
+	return filepath.Join(f.Journals(), "hsm-signer"+StateLogSuffix)
 }
 
 // Create makes the two folders below f, unless they exist.

@@ -66,11 +66,11 @@ func (id KeyID) OfTenant() bool { return id[6]>>4 == 4 }
 type Header struct {
 	Key     KeyID
 	Version uint16
-	Nonce   keyuse.SealNonce
+	Nonce   keyuse.DerivationNonce
 }
 
 // NewNonce returns the time in seconds and 16 random bytes.
-func NewNonce(now time.Time) (n keyuse.SealNonce) {
+func NewNonce(now time.Time) (n keyuse.DerivationNonce) {
 	binary.BigEndian.PutUint32(n[:], uint32(now.Unix()))
 	rand.Read(n[4:])
 	return n
@@ -101,7 +101,7 @@ func Parse(b []byte) (h Header, ok bool) {
 	if len(b) < HeaderSize || string(b[:len(magic)]) != magic {
 		return h, false
 	}
-	return Header{Key: KeyID(b[4:]), Version: binary.BigEndian.Uint16(b[20:]), Nonce: keyuse.SealNonce(b[22:])}, true
+	return Header{Key: KeyID(b[4:]), Version: binary.BigEndian.Uint16(b[20:]), Nonce: keyuse.DerivationNonce(b[22:])}, true
 }
 
 // Message returns the input from which the HSM derives the blob's key.
@@ -111,7 +111,7 @@ func (h Header) Message() []byte {
 		sum := audit.Digest("tenant-message", h.Bytes())
 		copy(nonce[4:], sum[:]) // the time stays, by which the audit log indexes uses
 	}
-	return keyuse.SealMessage(keyuse.DomainMessage, nonce)
+	return keyuse.DerivationInput(keyuse.DomainMessage, nonce)
 }
 
 // ID returns the name of the blob in the audit log, in hex. It is the same when the blob is encrypted and whenever it is decrypted.
@@ -178,11 +178,11 @@ func Open(derived, blob []byte, b Binding) ([]byte, error) {
 // NamedMessage returns the input from which the HSM derives a named key.
 func NamedMessage(key KeyID, name string) []byte {
 	sum := audit.Digest("named-key", append(key[:], name...))
-	return keyuse.SealMessage(keyuse.DomainNamed, keyuse.SealNonce(sum[:20]))
+	return keyuse.DerivationInput(keyuse.DomainNamed, keyuse.DerivationNonce(sum[:20]))
 }
 
 // MACMessage returns the input from which the HSM derives the HMAC key of a version of a key.
 func MACMessage(key KeyID, version uint16) []byte {
 	sum := audit.Digest("mac-key", binary.BigEndian.AppendUint16(key[:], version))
-	return keyuse.SealMessage(keyuse.DomainMessage, keyuse.SealNonce(sum[:20]))
+	return keyuse.DerivationInput(keyuse.DomainMessage, keyuse.DerivationNonce(sum[:20]))
 }

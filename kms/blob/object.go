@@ -20,11 +20,11 @@ func ObjectID(keyType, name string, earlier uint32) KeyID {
 // ObjectMessage returns the input from which the HSM derives such a key.
 func ObjectMessage(key KeyID) []byte {
 	sum := audit.Digest("object-key", key[:])
-	return keyuse.SealMessage(keyuse.DomainMessage, keyuse.SealNonce(sum[:20]))
+	return keyuse.DerivationInput(keyuse.DomainMessage, keyuse.DerivationNonce(sum[:20]))
 }
 
 // SessionMessage returns the input from which the HSM derives a session key of PKCS #11. All seeds have one length.
 func SessionMessage(seed []byte, requester string) []byte {
 	sum := audit.Digest("session-key", slices.Concat(seed, []byte(requester)))
-	return keyuse.SealMessage(keyuse.DomainMessage, keyuse.SealNonce(sum[:20]))
+	return keyuse.DerivationInput(keyuse.DomainMessage, keyuse.DerivationNonce(sum[:20]))
 }

@@ -221,7 +221,7 @@ func (d *Drills) Drill(ctx context.Context, r DrillRequest) (*ca.ReportRecord, e
 	if err != nil {
 		return nil, err
 	}
-	report.Toll = *toll
+	report.Impact = *toll
 
 	for _, s := range plan.Steps {
 		report.Steps = append(report.Steps, firedrill.Step{What: s.What.String(), State: s.State})

@@ -149,8 +149,8 @@ func TestFireDrill(whole *testing.T) {
 		d = report(string(text))
 		expect.Equal(t, "the rehearsal's report: Rehearsal", d.Rehearsal, true)
 		expect.Equal(t, "the rehearsal's report: Reason", d.Reason, "yearly exercise")
-		if len(d.Toll.Cases) != asked {
-			t.Errorf("the rehearsal's report: got %d cases, want %d: %+v", len(d.Toll.Cases), asked, d.Toll.Cases)
+		if len(d.Impact.Cases) != asked {
+			t.Errorf("the rehearsal's report: got %d cases, want %d: %+v", len(d.Impact.Cases), asked, d.Impact.Cases)
 		}
 		if d.Pace.PerSecond <= 0 {
 			t.Errorf("the rehearsal's report: signatures a second is %v, want more than 0", d.Pace.PerSecond)
@@ -200,7 +200,7 @@ func TestFireDrill(whole *testing.T) {
 
 		d = report(string(text))
 		expect.Equal(t, "the final report: Rehearsal", d.Rehearsal, false)
-		expect.Equal(t, "the final report: Toll.Certificates", d.Toll.Certificates, all-quick*each)
+		expect.Equal(t, "the final report: Impact.Certificates", d.Impact.Certificates, all-quick*each)
 		expect.Equal(t, "the final report: state of the last step", d.Steps[len(d.Steps)-1].State, "done")
 		if len(d.Entries) < 6 {
 			t.Errorf("the final report: got %d entries, want at least 6: %+v", len(d.Entries), d.Entries)

@@ -117,12 +117,12 @@ func (w *Watch) observe(e check.Entry) error {
 	p := &w.position
 	isAskedFor := p.From == nil && p.hasBegun() || p.From != nil && e.Index >= *p.From
 
-	var interest *report.Interest
+	var filter *report.Filter
 	if isAskedFor && e.Index >= p.Reported {
-		interest = &w.Interest
+		filter = &w.Filter
 	}
 
-	w.pending = append(w.pending, w.memory.Read(e, interest)...)
+	w.pending = append(w.pending, w.memory.Read(e, filter)...)
 	return nil
 }
 
@@ -189,7 +189,7 @@ func (w *Watch) compareWithWitness(ctx context.Context) error {
 
 	// Anybody may have kept a checkpoint that a recovery gave up, and send it.
 	refused := w.exhibits.refused
-	if slices.ContainsFunc(w.memory.Recoveries, func(r report.Recovery) bool { return r.GaveUp(refused.Size) }) {
+	if slices.ContainsFunc(w.memory.Recoveries, func(r report.Recovery) bool { return r.MayCoverLostEntries(refused.Size) }) {
 		return nil
 	}
 	return w.requireIncluded(ctx, refused, "was sent")
@@ -240,7 +240,7 @@ func (w *Watch) settle() error {
 		if from := w.position.From; from != nil && *from > w.position.Verified.Size {
 			w.say("warning: nothing is reported before entry %d (--from), and the log has only %d", *from, w.position.Verified.Size)
 		}
-		for _, name := range w.memory.UnknownKeys(w.Interest.Keys) {
+		for _, name := range w.memory.UnknownKeys(w.Filter.Keys) {
 			w.say("warning: --key %s: the log has no key of this name; it is reported if one is made", name)
 		}
 	}

@@ -45,7 +45,7 @@ func (w *Watch) AcceptRecovery(ctx context.Context, entry uint64) error {
 		return diverges(entry, "this watch has followed the log since this recovery, which therefore does not explain the fork")
 	}
 	for _, c := range lost {
-		if !recovery.GaveUp(c.Size) {
+		if !recovery.MayCoverLostEntries(c.Size) {
 			return diverges(entry, "this recovery does not explain the loss of the checkpoint of %d entries: %s", c.Size, recovery)
 		}
 	}

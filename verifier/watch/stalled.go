@@ -31,7 +31,7 @@ func (w *Watch) reportStalled() error {
 
 		if !intent.Reported && now.Sub(intent.Seen) > maxOpen {
 			intent.Reported = true
-			if err := w.emit(webhook.Normal, w.memory.Stalled(w.Ledger, index, now, &w.Interest)...); err != nil {
+			if err := w.emit(webhook.Normal, w.memory.Stalled(w.Ledger, index, now, &w.Filter)...); err != nil {
 				return err
 			}
 		}

@@ -93,9 +93,9 @@ func (w *Watch) savePosition() error {
 
 // savedFollower only saves time. Without it the log is verified from entry 0.
 type savedFollower struct {
-	Version  int            `json:"version"`
-	Followed check.Followed `json:"followed"`
-	Memory   *report.Memory `json:"memory"`
+	Version  int             `json:"version"`
+	Followed check.Followed  `json:"followed"`
+	History  *report.History `json:"memory"`
 }
 
 func (w *Watch) followerOptions() check.Options {
@@ -105,7 +105,7 @@ func (w *Watch) followerOptions() check.Options {
 // resetFollower begins before entry 0.
 func (w *Watch) resetFollower() {
 	w.follower = check.NewFollower(w.followerOptions())
-	w.memory = report.NewMemory()
+	w.memory = report.NewHistory()
 	w.saved = 0
 	w.pending = nil
 }
@@ -119,7 +119,7 @@ func (w *Watch) loadFollower() {
 }
 
 func (w *Watch) resumeFollower() error {
-	saved := savedFollower{Memory: report.NewMemory()}
+	saved := savedFollower{History: report.NewHistory()}
 	found, err := w.folder.ReadJSON(followerFile, &saved)
 	if err != nil || !found {
 		return err
@@ -128,7 +128,7 @@ func (w *Watch) resumeFollower() error {
 	verified := saved.Followed.Verified
 	isAhead := verified.Size > w.position.Verified.Size
 	isOfAnotherTree := verified.Size == w.position.Verified.Size && verified.Root != w.position.Verified.Root
-	if saved.Version != stateVersion || saved.Memory == nil || isAhead || isOfAnotherTree {
+	if saved.Version != stateVersion || saved.History == nil || isAhead || isOfAnotherTree {
 		return fmt.Errorf("%s does not belong to %s", followerFile, positionFile)
 	}
 
@@ -138,7 +138,7 @@ func (w *Watch) resumeFollower() error {
 	}
 
 	w.follower = follower
-	w.memory = saved.Memory
+	w.memory = saved.History
 	w.saved = follower.Size()
 	return nil
 }
@@ -161,7 +161,7 @@ func (w *Watch) saveFollower() error {
 	if err != nil {
 		return err
 	}
-	if err := w.folder.WriteJSON(followerFile, savedFollower{Version: stateVersion, Followed: followed, Memory: w.memory}); err != nil {
+	if err := w.folder.WriteJSON(followerFile, savedFollower{Version: stateVersion, Followed: followed, History: w.memory}); err != nil {
 		return err
 	}
 

@@ -38,7 +38,7 @@ type Config struct {
 	Server          *remote.Server
 	Folder          string
 
-	Interest report.Interest
+	Filter   report.Filter
 	From     *uint64           // the first entry to report; nil: what comes after the first start
 	Webhook  *webhook.Receiver // or nil
 	JSON     bool
@@ -67,7 +67,7 @@ type Watch struct {
 	stored   position // as it is on disk
 
 	follower *check.Follower // nil after its error
-	memory   *report.Memory
+	memory   *report.History
 	saved    uint64         // the size of the follower on disk
 	pending  []report.Event // of entries that no checkpoint covers yet
 

@@ -68,11 +68,11 @@ func newPools(s Size) pools {
 
 // The refusals of a [Body]. Each names what has run out.
 var (
-	errNoMemory = clienterror.NewError("no room in memory for the body", clienterror.Busy,
+	errNoMemory = clienterror.New("no room in memory for the body", clienterror.Busy,
 		"too many large requests are in progress, and your share of the memory for them is used up; nothing was changed; try again")
-	errNoDisk = clienterror.NewError("no room on disk for the upload", clienterror.Busy,
+	errNoDisk = clienterror.New("no room on disk for the upload", clienterror.Busy,
 		"too many large files are being uploaded, and your share of the disk for them is used up; nothing was changed; try again")
-	errNoSlot = clienterror.NewError("no slot for the upload", clienterror.Busy,
+	errNoSlot = clienterror.New("no slot for the upload", clienterror.Busy,
 		"too many files are being uploaded, and your share of the slots for them is used up; nothing was changed; try again")
 )
 

@@ -59,7 +59,7 @@ type Lifecycle interface {
 
 // Imports opens and closes the session in which a wrapped key is imported.
 type Imports interface {
-	OpenImport(ctx context.Context, hsm string) (hsmstore.ImportTerms, error)
+	BeginImportByID(ctx context.Context, hsm string) (hsmstore.ImportTerms, error)
 	CloseImport() error
 }
 
@@ -157,7 +157,7 @@ func (s *KeyHandlers) openImport(ctx context.Context, _ web.Context, body hsmapi
 		return hsmstore.ImportTerms{}, err
 	}
 
-	terms, err := s.Imports.OpenImport(ctx, body.HSM)
+	terms, err := s.Imports.BeginImportByID(ctx, body.HSM)
 	if err != nil {
 		return hsmstore.ImportTerms{}, problem.ForHSM(err)
 	}

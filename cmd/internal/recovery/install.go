@@ -111,7 +111,7 @@ func (in installer) installJournals(j chosenJournals) (done []string, err error)
 	return []string{"The journals are those of " + j.own.From + "."}, nil
 }
 
-// installWorkerFiles puts back the workers' journals and the tokens' accounts from a folder of a backup.
+// installWorkerFiles restores the workers' journals and the tokens' state logs from a folder of a backup.
 func (in installer) installWorkerFiles(from string) error {
 	if in.cfg.Signer() != nil {
 		_, err := copyTokenFiles(in.cfg, from)

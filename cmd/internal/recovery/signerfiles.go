@@ -81,8 +81,8 @@ func (c *signerCopy) token(name string) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	account := func(to io.Writer, from io.Reader) error { return copyTokenAccount(to, from, position) }
-	if err := c.file(name+protocol.AccountSuffix, protocol.SharedMode, account); err != nil {
+	stateLog := func(to io.Writer, from io.Reader) error { return copyStateLog(to, from, position) }
+	if err := c.file(name+protocol.StateLogSuffix, protocol.SharedMode, stateLog); err != nil {
 		return err
 	}
 
@@ -156,8 +156,8 @@ func checkUnused(f *os.File) error {
 // maxAccount bounds a token's state log in bytes. It gains a line at each start and with each signed approval.
 const maxAccount = 64 << 20
 
-// copyTokenAccount copies what a state log says about its token. position is that of the token's journal.
-func copyTokenAccount(to io.Writer, from io.Reader, position uint64) error {
+// copyStateLog copies what a state log says about its token. position is that of the token's journal.
+func copyStateLog(to io.Writer, from io.Reader, position uint64) error {
 	text, err := io.ReadAll(io.LimitReader(from, maxAccount+1))
 	if err != nil {
 		return err

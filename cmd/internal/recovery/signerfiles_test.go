@@ -15,7 +15,7 @@ func TestSignerTakesNoOfficersFromTheServersFiles(t *testing.T) {
 	const account = "ledger 4f\nroster ab\nsealed\nrecovered 3 10 ab\nrecovered 3 11 cd\napproved ef\n"
 
 	var copied strings.Builder
-	check(t, copyTokenAccount(&copied, strings.NewReader(account), 10))
+	check(t, copyStateLog(&copied, strings.NewReader(account), 10))
 	expect.Equal(t, "the copy", copied.String(), "sealed\nrecovered 3 10 ab\n")
 }
 

@@ -51,7 +51,7 @@ func (s *servingCA) readLog(ctx context.Context, order api.AuditOrder, w io.Writ
 	}
 	defer e.Close()
 
-	return e.CarryOut(ctx, order, w)
+	return e.WriteOrder(ctx, order, w)
 }
 
 func verifySelf(ctx context.Context, node selfcheck.Node) (api.AuditResult, error) {

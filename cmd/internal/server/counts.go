@@ -53,7 +53,7 @@ func parseCounts(path string, f io.Reader) ([]integrity.SignatureCount, error) {
 	return counts, nil
 }
 
-// journals are the workers' own records: a [integrity.Witness].
+// journals are the workers' own records: a [integrity.WorkerJournals].
 type journals struct {
 	workers []*journal.Uses
 	lost    map[uint64]bool // intents whose uses they count
@@ -85,7 +85,7 @@ func (j *journals) Read(lost map[uint64]bool) error {
 	return nil
 }
 
-// Exempt implements [integrity.Witness].
+// Exempt implements [integrity.WorkerJournals].
 func (j *journals) Exempt(token string, key [32]byte) (sum uint64, count int) {
 	for _, one := range j.workers {
 		if n, ok := one.Exempt(token, key); ok {
@@ -95,7 +95,7 @@ func (j *journals) Exempt(token string, key [32]byte) (sum uint64, count int) {
 	return sum, count
 }
 
-// Under implements [integrity.Witness].
+// Under implements [integrity.WorkerJournals].
 func (j *journals) Under(token string, key [32]byte, intent uint64) (sum uint64, known bool) {
 	for _, one := range j.workers {
 		n, known := one.Under(token, key, intent)
@@ -133,7 +133,7 @@ func (n *node) countsReader() func(lost map[uint64]bool) (integrity.CountsReadin
 		}
 
 		at = time.Now()
-		last = integrity.CountsReading{Witness: all}
+		last = integrity.CountsReading{WorkerJournals: all}
 		for _, f := range files {
 			counts, err := readCountsServing(f)
 			if err != nil {

@@ -93,7 +93,7 @@ func absentFiles(cfg *config.Config) (fresh freshFiles) {
 
 	for _, m := range cfg.HSM.Members {
 		journal := cfg.WorkerJournal(m.Name)
-		fresh.ofWorkers = append(fresh.ofWorkers, journal, journal+protocol.AccountSuffix, pintries.Path(journal))
+		fresh.ofWorkers = append(fresh.ofWorkers, journal, journal+protocol.StateLogSuffix, pintries.Path(journal))
 	}
 
 	// Any process of a signer creates its accounts, so there an empty file shows nothing.

@@ -40,7 +40,7 @@ func (s *openCA) buildSets(context.Context) error {
 		Intents:      s.cfg.Ledger.Journal,
 		Anchor:       anchor,
 		Secret:       s.secret,
-		Accounts:     s.accountsOfTokens,
+		StateLogs:    s.stateLogsOfTokens,
 		Files:        s.filesOfSet,
 		CopyDatabase: func(ctx context.Context, file string) error { return dbstore.Copy(ctx, s.cfg.Database, file) },
 		WorkDir:      s.cfg.BackupWorkDir(),
@@ -90,15 +90,15 @@ func (s *openCA) disasters(ctx context.Context) (sets.Disasters, error) {
 	return sets.Disasters{Recoveries: len(recoveries), Replaced: s.ledger.Replaced()}, err
 }
 
-// accountsOfTokens looks for the tokens' state logs in their folder, because HSMs and backup HSMs join without a restart.
-func (s *openCA) accountsOfTokens() (paths []string) {
+// stateLogsOfTokens looks for the tokens' state logs in their folder, because HSMs and backup HSMs join without a restart.
+func (s *openCA) stateLogsOfTokens() (paths []string) {
 	entries, err := os.ReadDir(s.cfg.WorkerFolder())
 	if err != nil {
-		s.log.Warn("the backup gets no accounts of the tokens", "err", err)
+		s.log.Warn("the backup gets no state logs of the tokens", "err", err)
 	}
 
 	for _, entry := range entries {
-		if strings.HasPrefix(entry.Name(), "hsm-") && strings.HasSuffix(entry.Name(), ".journal"+protocol.AccountSuffix) {
+		if strings.HasPrefix(entry.Name(), "hsm-") && strings.HasSuffix(entry.Name(), ".journal"+protocol.StateLogSuffix) {
 			paths = append(paths, filepath.Join(s.cfg.WorkerFolder(), entry.Name()))
 		}
 	}

@@ -18,7 +18,7 @@ var ErrNotTold = errors.New("its worker is not running; it gets the list of user
 
 // SendUserLists sends an HSM's worker the user lists, if its state log does not know the current user list yet. l is nil if no worker runs.
 func SendUserLists(ctx context.Context, m hsmconfig.HSM, l *process.Link, c protocol.UserListChain) error {
-	a, err := statelog.Read(m.JournalPath + protocol.AccountSuffix)
+	a, err := statelog.Read(m.JournalPath + protocol.StateLogSuffix)
 	if err != nil {
 		return err
 	}

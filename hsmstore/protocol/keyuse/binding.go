@@ -54,10 +54,10 @@ const (
 	KindText    // a text that names its format, such as DSSE
 	KindOpenPGP
 	KindDigest
-	KindSeal     // the input from which the key of a message is derived
-	KindDecrypt  // an RSA ciphertext
-	KindEnvelope // an encrypted content key, or the signed attributes of a SCEP reply
-	KindSSH      // an SSH certificate
+	KindDerivation // the input from which the key of a message is derived
+	KindDecrypt    // an RSA ciphertext
+	KindEnvelope   // an encrypted content key, or the signed attributes of a SCEP reply
+	KindSSH        // an SSH certificate
 )
 
 // Parsed is what the parser found out.
@@ -82,7 +82,7 @@ var parsers = map[logformat.Purpose]func(*Binding, []byte) (Parsed, error){
 	logformat.PurposeSecret:     parseSecret,
 	logformat.PurposeOpenPGP:    parseOpenPGP,
 	logformat.PurposeDigest:     parseDigest,
-	logformat.PurposeEncryption: parseSeal,
+	logformat.PurposeEncryption: parseDerivation,
 	logformat.PurposeDecrypt:    parseDecrypt,
 	logformat.PurposeEnvelope:   parseEnvelope,
 	logformat.PurposeSSHUser:    parseSSH(ssh.UserCert),

@@ -27,7 +27,7 @@ var kinds = map[Kind]struct {
 	KindText:        {"text", []uint16{7, 54}},
 	KindOpenPGP:     {"openpgp", []uint16{69}},
 	KindDigest:      {"digest", []uint16{68, 82}},
-	KindSeal:        {"encryption", []uint16{80}},
+	KindDerivation:  {"encryption", []uint16{80}},
 	KindDecrypt:     {"decryption", []uint16{81}},
 	KindEnvelope:    {"scep", []uint16{85}},
 	KindSSH:         {"ssh", []uint16{86, 87}},
@@ -53,7 +53,7 @@ func (k Kind) IsAnnouncedBy(op uint16) bool { return slices.Contains(kinds[k].op
 func (p Parsed) Details(messages [][]byte) journal.Details {
 	// An encryption key's proof is known by its whole hash, like any other message.
 	var purpose logformat.Purpose
-	if p.Kind == KindSeal {
+	if p.Kind == KindDerivation {
 		purpose = logformat.PurposeEncryption
 	}
 

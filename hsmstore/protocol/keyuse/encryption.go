@@ -17,40 +17,40 @@ const (
 	sealTail = "\x00\x00\x01\x00"
 )
 
-// SealNonce tells apart the keys that one encryption key derives.
-type SealNonce [20]byte
+// DerivationNonce tells apart the keys that one encryption key derives.
+type DerivationNonce [20]byte
 
-// SealDomain separates the derived keys that stay in the server from the keys that are handed out.
-type SealDomain byte
+// DerivationDomain separates the derived keys that stay in the server from the keys that are handed out.
+type DerivationDomain byte
 
 // The domains.
 const (
-	DomainMessage SealDomain = 1 // encrypts one message; never leaves the server
-	DomainNamed   SealDomain = 2 // is given to the caller
+	DomainMessage DerivationDomain = 1 // encrypts one message; never leaves the server
+	DomainNamed   DerivationDomain = 2 // is given to the caller
 )
 
-// SealMessage returns the input from which an encryption key derives a key.
-func SealMessage(d SealDomain, nonce SealNonce) []byte {
+// DerivationInput returns the input from which an encryption key derives a key.
+func DerivationInput(d DerivationDomain, nonce DerivationNonce) []byte {
 	b := make([]byte, 0, len(sealHead)+1+len(nonce)+len(sealTail))
 	return append(append(append(append(b, sealHead...), byte(d)), nonce[:]...), sealTail...)
 }
 
-func parseSeal(_ *Binding, message []byte) (Parsed, error) {
+func parseDerivation(_ *Binding, message []byte) (Parsed, error) {
 	rest, hasHead := bytes.CutPrefix(message, []byte(sealHead))
 	rest, hasTail := bytes.CutSuffix(rest, []byte(sealTail))
 	framed := hasHead && hasTail
-	if !framed || !isSealContext(rest) {
+	if !framed || !isDerivationContext(rest) {
 		return Parsed{}, errors.New("the input of a key derivation is expected: counter, label, domain, nonce and length")
 	}
-	return Parsed{Kind: KindSeal}, nil
+	return Parsed{Kind: KindDerivation}, nil
 }
 
-// isSealContext reports whether b is a known domain followed by a nonce.
-func isSealContext(b []byte) bool {
-	if len(b) != 1+len(SealNonce{}) {
+// isDerivationContext reports whether b is a known domain followed by a nonce.
+func isDerivationContext(b []byte) bool {
+	if len(b) != 1+len(DerivationNonce{}) {
 		return false
 	}
-	domain := SealDomain(b[0])
+	domain := DerivationDomain(b[0])
 	return domain == DomainMessage || domain == DomainNamed
 }
 

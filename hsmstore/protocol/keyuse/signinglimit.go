@@ -24,8 +24,8 @@ var forms = map[Kind]signlimit.Form{
 	KindOpenPGP:    signlimit.OfSignature,
 	KindDigest:     signlimit.OfSignature,
 
-	KindSeal:    signlimit.OfEncryption,
-	KindDecrypt: signlimit.OfEncryption,
+	KindDerivation: signlimit.OfEncryption,
+	KindDecrypt:    signlimit.OfEncryption,
 
 	KindCheckpoint: signlimit.Fixed,
 	KindProbe:      signlimit.Fixed,

@@ -177,7 +177,7 @@ func TestAccountWithATornLine(t *testing.T) {
 
 // acceptOn is Accept for a process of an installation with one user, whose token has this account.
 func acceptOn(account string, m protocol.Approval, now time.Time) error {
-	_, err := Accept(protocol.Setup{Journal: strings.TrimSuffix(account, protocol.AccountSuffix)}, m, now)
+	_, err := Accept(protocol.Setup{Journal: strings.TrimSuffix(account, protocol.StateLogSuffix)}, m, now)
 	return err
 }
 

@@ -39,8 +39,8 @@ type Source struct {
 
 	Intents, Anchor string // paths; there may be no anchor
 	Secret          []byte // of the database; nil: there is none
-	// Accounts returns the paths of the tokens' accounts, whose names match [accountNames]. It may be nil.
-	Accounts func() []string
+	// StateLogs returns the paths of the tokens' state logs, whose names match [stateLogNames]. It may be nil.
+	StateLogs func() []string
 	// Files returns the other files of a set: their paths, by their names in it. Files that do not exist are left out.
 	Files func(ctx context.Context) map[string]string
 
@@ -74,18 +74,18 @@ type followed struct{ name, path string }
 // journal names, and the signers' state logs know every set of shares among the decisions. An HSM accepts no other.
 func (s Source) followed() []followed {
 	files := []followed{{Anchor, s.Anchor}, {Intents, s.Intents}, {Decisions, s.Intents + audit.DecisionsSuffix}}
-	if s.Accounts == nil {
+	if s.StateLogs == nil {
 		return files
 	}
 
-	for _, account := range s.Accounts() {
-		files = append(files, followed{path.Join(Journals, filepath.Base(account)), account})
+	for _, stateLog := range s.StateLogs() {
+		files = append(files, followed{path.Join(Journals, filepath.Base(stateLog)), stateLog})
 	}
 	return files
 }
 
-// accountNames is the pattern for the names that the tokens' accounts have in a set.
-const accountNames = Journals + "/hsm-*.journal.mandates"
+// stateLogNames is the pattern for the names that the tokens' state logs have in a set.
+const stateLogNames = Journals + "/hsm-*.journal.mandates"
 
 // innerLabel is the label inside a set.
 type innerLabel struct {

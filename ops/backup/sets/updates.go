@@ -153,8 +153,8 @@ func (u update) check(secret string, set Set) error {
 	}
 
 	for _, t := range u.Tails {
-		isAccount, _ := path.Match(accountNames, t.File) // the pattern is valid
-		isJournal := isAccount || slices.Contains([]string{Intents, Decisions, Anchor}, t.File)
+		isStateLog, _ := path.Match(stateLogNames, t.File) // the pattern is valid
+		isJournal := isStateLog || slices.Contains([]string{Intents, Decisions, Anchor}, t.File)
 		if !isJournal || t.Offset < 0 {
 			return fmt.Errorf("it continues %q, which is not a journal", t.File)
 		}

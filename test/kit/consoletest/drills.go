@@ -100,10 +100,10 @@ func (f *FakeDrills) Report(_ context.Context, entry uint64) (*ca.ReportRecord, 
 		Ended: Start, Steps: []firedrill.Step{{What: "new issuer issuing-2 under root", State: "next"}},
 		Pace:    firedrill.PaceOf(100_000, 10),
 		Entries: []firedrill.Entry{{Index: 3, Time: Start, What: "policy profile tls-server, active"}},
-		Toll: firedrill.Toll{
-			Certificates: 3, Refused: 1, Waiting: 2, Rules: []firedrill.TollCount{
+		Impact: firedrill.Impact{
+			Certificates: 3, Refused: 1, Waiting: 2, Rules: []firedrill.ImpactCount{
 				{What: "csr.subjectPublicKeyInfo", Certificates: 1, Example: "<b>blocked"},
-			}, People: []firedrill.TollCount{{What: "machine:build", Certificates: 2}}, Cases: []firedrill.TollOfCase{
+			}, People: []firedrill.ImpactCount{{What: "machine:build", Certificates: 2}}, Cases: []firedrill.ImpactCase{
 				{Serial: "4f2a", Names: []string{"dns:a.lab"}, Requester: "machine:build", Why: firedrill.WaitsPerson},
 			}, More: 5,
 		},
@@ -111,9 +111,9 @@ func (f *FakeDrills) Report(_ context.Context, entry uint64) (*ca.ReportRecord, 
 
 	if s := f.Evil; s != "" {
 		d.Successor, d.By, d.Reason, d.Steps[0] = s, s, s, firedrill.Step{What: s, State: "next"}
-		d.Entries[0].What, d.Entries[0].By, d.Toll.Rules[0], d.Toll.People[0] = s, s, firedrill.TollCount{What: s, Example: s},
-			firedrill.TollCount{What: s}
-		d.Toll.Cases[0] = firedrill.TollOfCase{Serial: "4f2a", Names: []string{s, s}, Requester: s, Why: s}
+		d.Entries[0].What, d.Entries[0].By, d.Impact.Rules[0], d.Impact.People[0] = s, s, firedrill.ImpactCount{What: s, Example: s},
+			firedrill.ImpactCount{What: s}
+		d.Impact.Cases[0] = firedrill.ImpactCase{Serial: "4f2a", Names: []string{s, s}, Requester: s, Why: s}
 	}
 
 	return &ca.ReportRecord{Entry: entry, Issuer: "issuing", Body: Must(json.Marshal(d))}, nil

@@ -36,7 +36,7 @@ func (*fakeSigning) OpenPGPKey(context.Context, string, string) ([]byte, error) 
 	return []byte("-----BEGIN PGP PUBLIC KEY BLOCK-----"), nil
 }
 
-func (c *fakeCluster) OpenImport(context.Context, string) (hsmstore.ImportTerms, error) {
+func (c *fakeCluster) BeginImportByID(context.Context, string) (hsmstore.ImportTerms, error) {
 	return hsmstore.ImportTerms{Session: "0123456789abcdef", Hash: "SHA-256", WrappingKey: []byte("wrapping key")}, nil
 }
 

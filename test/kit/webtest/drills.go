@@ -35,9 +35,9 @@ func (f fakeDrills) Drill(_ context.Context, r cas.DrillRequest) (*ca.ReportReco
 	d := firedrill.Report{
 		Version: 1, Issuer: r.Issuer, Successor: "issuing-2", By: r.By, Reason: r.Reason, Steps: []firedrill.Step{},
 		Entries: []firedrill.Entry{}, Pace: firedrill.PaceOf(1, 5),
-		Toll: firedrill.Toll{
-			Certificates: 1, Refused: 1, Rules: []firedrill.TollCount{{What: "csr", Certificates: 1}}, People: []firedrill.TollCount{},
-			Cases: []firedrill.TollOfCase{{Serial: "4f", Names: []string{"dns:a.lab"}, Why: "no"}},
+		Impact: firedrill.Impact{
+			Certificates: 1, Refused: 1, Rules: []firedrill.ImpactCount{{What: "csr", Certificates: 1}}, People: []firedrill.ImpactCount{},
+			Cases: []firedrill.ImpactCase{{Serial: "4f", Names: []string{"dns:a.lab"}, Why: "no"}},
 		},
 	}
 	return &ca.ReportRecord{Entry: 7, Issuer: r.Issuer, Body: Must(json.Marshal(d))}, *f.fail

@@ -919,7 +919,7 @@ func (h fakeHSM) Attributes(context.Context, string) ([]hsmstore.HSMAttributes, 
 	return []hsmstore.HSMAttributes{{HSM: "alpha"}}, *h.fail
 }
 
-func (h fakeHSM) OpenImport(_ context.Context, member string) (hsmstore.ImportTerms, error) {
+func (h fakeHSM) BeginImportByID(_ context.Context, member string) (hsmstore.ImportTerms, error) {
 	return hsmstore.ImportTerms{
 		Session: "S", HSM: member, WrappingKey: []byte{0x30}, Hash: "SHA-1", Mechanisms: []string{"RSA-AES"},
 	}, *h.fail

@@ -63,11 +63,11 @@ func certificate(t testing.TB, template x509.Certificate) []byte {
 
 // eventsOf returns those of a certificate for the team of pay.example.com and 10.0.0.1.
 func eventsOf(t testing.TB, der []byte) []Event {
-	var interest Interest
-	expect.ErrorIs(t, "Add", interest.Names.Add("pay.example.com"), nil)
-	expect.ErrorIs(t, "Add", interest.Names.Add("10.0.0.1"), nil)
+	var filter Filter
+	expect.ErrorIs(t, "Add", filter.Names.Add("pay.example.com"), nil)
+	expect.ErrorIs(t, "Add", filter.Names.Add("10.0.0.1"), nil)
 	done := &leaf.Leaf{Kind: leaf.Done, Op: leaf.OpCertificate, Closes: 1}
-	return NewMemory().Read(check.Entry{Index: 2, Leaf: done, Certificate: der}, &interest)
+	return NewHistory().Read(check.Entry{Index: 2, Leaf: done, Certificate: der}, &filter)
 }
 
 // principalName is a subjectAltName with the logon name a@pay.example.com.
@@ -99,12 +99,12 @@ func TestEachPlaceOfANameIsRead(t *testing.T) {
 }
 
 func TestKeysAreFollowedThroughTheirVersions(t *testing.T) {
-	memory, interest := NewMemory(), &Interest{Keys: []string{"Release"}}
+	memory, filter := NewHistory(), &Filter{Keys: []string{"Release"}}
 	use := func(key leaf.Hash, op leaf.Op) []Event {
 		callers := leaf.Field{Tag: leaf.TagCallers, Value: []byte("\x00\x08sign eve\x00\x08sign ada")}
 		intent := &leaf.Leaf{Kind: leaf.Intent, Op: op, Closes: leaf.None, Fields: []leaf.Field{callers}}
-		memory.Read(check.Entry{Index: 8, Leaf: intent}, interest)
-		return memory.Read(check.Entry{Index: 9, Leaf: &leaf.Leaf{Kind: leaf.Done, Op: op, Closes: 8}, Key: key, Uses: 3}, interest)
+		memory.Read(check.Entry{Index: 8, Leaf: intent}, filter)
+		return memory.Read(check.Entry{Index: 9, Leaf: &leaf.Leaf{Kind: leaf.Done, Op: op, Closes: 8}, Key: key, Uses: 3}, filter)
 	}
 	bring := func(key leaf.Hash, name string) {
 		fields := []leaf.Field{{Tag: leaf.TagKey, Value: key[:]}, {Tag: leaf.TagKeyName, Value: []byte(name)}}
@@ -118,7 +118,7 @@ func TestKeysAreFollowedThroughTheirVersions(t *testing.T) {
 	expect.Equal(t, "a batch", batch[0].Data.Text, "key release.v2 was used 3 times (digest-batch) for ada, eve")
 	expect.Equal(t, "the events of another key", len(use(leaf.Hash{2}, leaf.OpDigestBatch)), 0)
 	expect.Equal(t, "the events of a self-test", len(use(leaf.Hash{1}, leaf.OpKeyProof)), 0)
-	interest.SelfTests = true
+	filter.SelfTests = true
 	expect.Equal(t, "the events of a self-test on request", len(use(leaf.Hash{1}, leaf.OpKeyProof)), 1)
 
 	expect.Equal(t, "the unknown keys", memory.UnknownKeys([]string{"release", "release.v3", "renamed"}), []string{"release.v3", "renamed"})

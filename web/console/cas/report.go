@@ -117,16 +117,16 @@ func (h *Handlers) reportPage(w http.ResponseWriter, r *kit.Request) error {
 		d.Done = append(d.Done, newRotationRow(v, cas.RotationStep{What: phrase.Plain(s.What), State: s.State}))
 	}
 
-	toll := func(list []firedrill.TollCount) (out []impactRow) {
+	toll := func(list []firedrill.ImpactCount) (out []impactRow) {
 		for _, x := range list {
 			out = append(out, impactRow{kit.Untrusted(x.What), kit.Untrusted(x.Example), kit.Thousands(uint64(x.Certificates))})
 		}
 		return out
 	}
 
-	d.Rules, d.People = toll(report.Toll.Rules), toll(report.Toll.People)
-	list := report.Toll.Cases[:min(len(report.Toll.Cases), casesShown)]
-	d.Hidden = len(report.Toll.Cases) - len(list) + report.Toll.More
+	d.Rules, d.People = toll(report.Impact.Rules), toll(report.Impact.People)
+	list := report.Impact.Cases[:min(len(report.Impact.Cases), casesShown)]
+	d.Hidden = len(report.Impact.Cases) - len(list) + report.Impact.More
 
 	for _, x := range list {
 		row := caseRow{Serial: x.Serial, Who: v.Requester(x.Requester), Why: kit.Untrusted(v.Lang.Message(x.Why))}

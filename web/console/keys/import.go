@@ -115,7 +115,7 @@ func (h *Handlers) beginImport(w http.ResponseWriter, r *kit.Request, v *kit.Vie
 		}
 	}
 
-	terms, err := h.Imports.OpenImport(r.Context(), v.Sent("member"))
+	terms, err := h.Imports.BeginImportByID(r.Context(), v.Sent("member"))
 	if err == nil {
 		return h.showImport(w, v, http.StatusOK, terms)
 	}

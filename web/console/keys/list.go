@@ -66,9 +66,6 @@ type listData struct {
 // Search is the query for URLs.
 func (d listData) Search() string { return string(d.Query) }
 
-// Other is Internal for the link that shows or hides them.
-func (d listData) Other() bool { return !d.Internal }
-
 // list is GET /console/keys.
 func (h *Handlers) list(w http.ResponseWriter, r *kit.Request) error { return h.showKeys(w, r, "") }
 

@@ -62,7 +62,7 @@ type Lifecycle interface {
 
 // Imports prepares an HSM to receive a wrapped key.
 type Imports interface {
-	OpenImport(ctx context.Context, hsm string) (hsmstore.ImportTerms, error)
+	BeginImportByID(ctx context.Context, hsm string) (hsmstore.ImportTerms, error)
 	CloseImport() error
 }
 

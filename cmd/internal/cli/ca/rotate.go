@@ -242,7 +242,7 @@ func caDrillCommand() *cobra.Command {
 }
 
 func printDrill(w io.Writer, d *firedrill.Report, entry uint64) {
-	t := d.Toll
+	t := d.Impact
 	plaintext.Printf(w, "issuer\t%s, to be replaced by %s\n", d.Issuer, d.Successor)
 	plaintext.Printf(w, "certificates in use\t%d\n", t.Certificates)
 	plaintext.Printf(w, "renew automatically\t%d\n", t.Renewing)

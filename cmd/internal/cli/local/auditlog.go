@@ -86,7 +86,7 @@ func (d *auditDatabase) Write(ctx context.Context, order api.AuditOrder, w io.Wr
 	}
 	defer e.Close()
 
-	return e.CarryOut(ctx, order, w)
+	return e.WriteOrder(ctx, order, w)
 }
 
 func (d *auditDatabase) Export(ctx context.Context, order api.AuditOrder, out string, show audittask.Progress) (*api.ExportSummary, error) {

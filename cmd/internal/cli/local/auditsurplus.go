@@ -83,12 +83,12 @@ counted between the two is compared. Signatures in flight when a counter was rea
 				return err
 			}
 
-			witness := server.NewJournals(cfg, others...)
-			if err := witness.Read(tally.Lost()); err != nil {
+			journals := server.NewJournals(cfg, others...)
+			if err := journals.Read(tally.Lost()); err != nil {
 				return err
 			}
 
-			gaps, err := showSurplus(c.OutOrStdout(), tally, counts, witness, skew)
+			gaps, err := showSurplus(c.OutOrStdout(), tally, counts, journals, skew)
 			if gaps += len(reset); err == nil && gaps > 0 && !allowGaps {
 				return fmt.Errorf("%s could not be compared; --allow-gaps accepts that", cmdline.Count(gaps, "key"))
 			}
@@ -106,11 +106,11 @@ counted between the two is compared. Signatures in flight when a counter was rea
 
 // showSurplus returns how many keys it could not compare.
 func showSurplus(
-	out io.Writer, tally *integrity.Tally, counts []integrity.SignatureCount, witness integrity.Witness, skew time.Duration,
+	out io.Writer, tally *integrity.Tally, counts []integrity.SignatureCount, journals integrity.WorkerJournals, skew time.Duration,
 ) (gaps int, err error) {
 	surplus := 0
 	for _, count := range counts {
-		found := tally.Compare(count, witness, skew)
+		found := tally.Compare(count, journals, skew)
 		word := "ok"
 		switch {
 		case found.Surplus:

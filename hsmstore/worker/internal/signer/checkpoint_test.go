@@ -55,7 +55,7 @@ func newTestWitness(t *testing.T) *testWitness {
 	check(t, err)
 	t.Cleanup(func() { j.f.Close() })
 
-	w := &worker{child: &child.Process{}, out: make(chan []byte, 1), account: path + protocol.AccountSuffix, journal: j}
+	w := &worker{child: &child.Process{}, out: make(chan []byte, 1), account: path + protocol.StateLogSuffix, journal: j}
 	w.witness.last = map[[32]byte]protocol.LastCheckpoint{}
 	return &testWitness{worker: w, t: t, key: [32]byte{1}}
 }

@@ -93,7 +93,7 @@ func TestHSM11WorkerIsToldOfAUserList(t *testing.T) {
 	first, act := a.UserList.Digest(), quorum.RotateSOPINAct("m1", 2)
 	ab, b := a.Succeed(t, 1, officertest.Without("ada"))
 	w := &worker{ledger: a.Ledger, account: userListAccount(t, first), out: make(chan []byte, 1), failed: make(chan *protocol.Fault, 1)}
-	w.child = &child.Process{Setup: protocol.Setup{Journal: strings.TrimSuffix(w.account, protocol.AccountSuffix)}}
+	w.child = &child.Process{Setup: protocol.Setup{Journal: strings.TrimSuffix(w.account, protocol.StateLogSuffix)}}
 	tell := func(c protocol.UserListChain) byte {
 		t.Helper()
 		payload, err := json.Marshal(c)

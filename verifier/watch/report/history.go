@@ -14,15 +14,15 @@ import (
 	"chancery/verifier/leaf"
 )
 
-// Interest is what a team wants to hear of.
-type Interest struct {
+// Filter is what a team wants to hear of.
+type Filter struct {
 	Names     Names
 	Keys      []string // each with all its versions, unless it names one
 	SelfTests bool     // the daily test signatures of these keys too
 }
 
-// Memory is what earlier entries have said and later events need. It does not depend on an [Interest], which may change.
-type Memory struct {
+// History is what earlier entries have said and later events need. It does not depend on a [Filter], which may change.
+type History struct {
 	KeyNames   map[leaf.Hash]string `json:"key_names"`
 	Intents    map[uint64]Intent    `json:"intents"` // the intents without an outcome
 	Recoveries []Recovery           `json:"recoveries"`
@@ -42,8 +42,8 @@ type Recovery struct {
 	Grant leaf.Hash `json:"grant"` // the grant tells two recoveries at the same entry apart
 }
 
-// GaveUp reports whether a checkpoint of a size may cover entries that the recovery gave up.
-func (r Recovery) GaveUp(size uint64) bool { return r.Kept < size && size <= r.Known }
+// MayCoverLostEntries reports whether a checkpoint of a size may cover entries that the recovery gave up.
+func (r Recovery) MayCoverLostEntries(size uint64) bool { return r.Kept < size && size <= r.Known }
 
 func (r Recovery) String() string {
 	if r.Known <= r.Kept {
@@ -52,15 +52,15 @@ func (r Recovery) String() string {
 	return fmt.Sprintf("the officers recovered the log, and gave up its checkpoints of %d to %d entries: %s", r.Kept+1, r.Known, r.Why)
 }
 
-// NewMemory returns the memory before entry 0.
-func NewMemory() *Memory {
-	return &Memory{KeyNames: map[leaf.Hash]string{}, Intents: map[uint64]Intent{}}
+// NewHistory returns the history before entry 0.
+func NewHistory() *History {
+	return &History{KeyNames: map[leaf.Hash]string{}, Intents: map[uint64]Intent{}}
 }
 
 // UnknownKeys returns the names that no entry has given to a key so far.
-func (m *Memory) UnknownKeys(names []string) []string {
+func (h *History) UnknownKeys(names []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(wanted string) bool {
-		for _, name := range m.KeyNames {
+		for _, name := range h.KeyNames {
 			if isVersionOf(name, wanted) {
 				return true
 			}
@@ -77,23 +77,23 @@ func isVersionOf(name, wanted string) bool {
 		strings.EqualFold(name, wanted) || strings.EqualFold(versionSuffix.ReplaceAllString(name, ""), wanted)
 }
 
-// Read must be called for each entry in turn. It returns the entry's events for an interest, and none if that is nil.
-func (m *Memory) Read(e check.Entry, interest *Interest) (events []Event) {
-	if interest != nil {
-		events = m.events(e, interest)
+// Read must be called for each entry in turn. It returns the entry's events for a filter, and none if that is nil.
+func (h *History) Read(e check.Entry, filter *Filter) (events []Event) {
+	if filter != nil {
+		events = h.events(e, filter)
 	}
 
 	l := e.Leaf
 	key, named := l.Hash(leaf.TagKey)
 	switch {
 	case l.Kind == leaf.Intent:
-		m.Intents[e.Index] = Intent{Key: e.Key, Op: l.Op, Uses: e.Uses, Requesters: requestersOf(l)}
+		h.Intents[e.Index] = Intent{Key: e.Key, Op: l.Op, Uses: e.Uses, Requesters: requestersOf(l)}
 	case l.Closes != leaf.None:
-		delete(m.Intents, l.Closes)
+		delete(h.Intents, l.Closes)
 	case isRecovery(l):
-		m.Recoveries = append(m.Recoveries, recoveryOf(e))
-	case named && bringsKey(l.Op) && m.KeyNames[key] == "": // the first name stays, or a later entry could take a key out of sight
-		m.KeyNames[key] = l.Text(leaf.TagKeyName)
+		h.Recoveries = append(h.Recoveries, recoveryOf(e))
+	case named && bringsKey(l.Op) && h.KeyNames[key] == "": // the first name stays, or a later entry could take a key out of sight
+		h.KeyNames[key] = l.Text(leaf.TagKeyName)
 	}
 	return events
 }
@@ -130,7 +130,7 @@ func requestersOf(l *leaf.Leaf) (requesters []string) {
 	return slices.Compact(requesters)
 }
 
-func (m *Memory) events(e check.Entry, interest *Interest) (events []Event) {
+func (h *History) events(e check.Entry, filter *Filter) (events []Event) {
 	l := e.Leaf
 	add := func(kind Type, data Data) {
 		data.Ledger = l.Ledger.String()
@@ -143,32 +143,32 @@ func (m *Memory) events(e check.Entry, interest *Interest) (events []Event) {
 		add(LogRecovered, Data{Subject: "recovery", Text: recoveryOf(e).String()})
 	}
 
-	if e.Certificate != nil && !interest.Names.IsEmpty() {
-		if data, matches := m.describeCertificate(e, &interest.Names); matches {
+	if e.Certificate != nil && !filter.Names.IsEmpty() {
+		if data, matches := h.describeCertificate(e, &filter.Names); matches {
 			add(CertificateIssued, data)
 		}
 	}
-	if l.Kind == leaf.Orphan && l.Op == leaf.OpCertificate && !interest.Names.IsEmpty() {
+	if l.Kind == leaf.Orphan && l.Op == leaf.OpCertificate && !filter.Names.IsEmpty() {
 		text := fmt.Sprintf("%s may have signed a certificate for %s, whose names the log does not have; it counts as revoked",
-			m.nameOf(e.Key), shortList(m.Intents[l.Closes].Requesters))
-		add(CertificateUnknown, Data{Subject: m.nameOf(e.Key), Text: text})
+			h.nameOf(e.Key), shortList(h.Intents[l.Closes].Requesters))
+		add(CertificateUnknown, Data{Subject: h.nameOf(e.Key), Text: text})
 	}
 
-	if l.Kind == leaf.Failed && l.Op == leaf.OpCertificate && !interest.Names.IsEmpty() {
+	if l.Kind == leaf.Failed && l.Op == leaf.OpCertificate && !filter.Names.IsEmpty() {
 		text := fmt.Sprintf("%s was asked for a certificate for %s, whose names the log lacks; only the server says that it failed",
-			m.nameOf(e.Key), shortList(m.Intents[l.Closes].Requesters))
-		add(CertificateUnknown, Data{Subject: m.nameOf(e.Key), Text: text})
+			h.nameOf(e.Key), shortList(h.Intents[l.Closes].Requesters))
+		add(CertificateUnknown, Data{Subject: h.nameOf(e.Key), Text: text})
 	}
 
-	isUse := l.Closes != leaf.None && (l.Op != leaf.OpKeyProof || interest.SelfTests)
-	if isUse && interest.hasKey(m.KeyNames[e.Key]) {
-		add(KeyUsed, m.describeUse(e))
+	isUse := l.Closes != leaf.None && (l.Op != leaf.OpKeyProof || filter.SelfTests)
+	if isUse && filter.hasKey(h.KeyNames[e.Key]) {
+		add(KeyUsed, h.describeUse(e))
 	}
 
 	if change := changeOfKey(l); change != "" {
 		key, _ := l.Hash(leaf.TagKey)
-		name := cmp.Or(m.KeyNames[key], l.Text(leaf.TagKeyName))
-		if interest.hasKey(name) {
+		name := cmp.Or(h.KeyNames[key], l.Text(leaf.TagKeyName))
+		if filter.hasKey(name) {
 			add(KeyChanged, Data{Subject: name, Text: "key " + name + " " + change})
 		}
 	}
@@ -176,9 +176,9 @@ func (m *Memory) events(e check.Entry, interest *Interest) (events []Event) {
 }
 
 // Stalled returns the events of an intent that stays without an outcome. The key may have signed all the same.
-func (m *Memory) Stalled(ledger string, index uint64, now time.Time, interest *Interest) (events []Event) {
-	intent := m.Intents[index]
-	key := m.nameOf(intent.Key)
+func (h *History) Stalled(ledger string, index uint64, now time.Time, filter *Filter) (events []Event) {
+	intent := h.Intents[index]
+	key := h.nameOf(intent.Key)
 	requesters := shortList(intent.Requesters)
 
 	add := func(kind Type, text string, use *Use) {
@@ -186,10 +186,10 @@ func (m *Memory) Stalled(ledger string, index uint64, now time.Time, interest *I
 		events = append(events, Event{ID: eventID(kind, ledger, index, intent.Key, "open"), Type: kind, Time: now, Data: data})
 	}
 
-	if intent.Op == leaf.OpCertificate && !interest.Names.IsEmpty() {
+	if intent.Op == leaf.OpCertificate && !filter.Names.IsEmpty() {
 		add(CertificateUnknown, fmt.Sprintf("%s may have signed a certificate for %s: the log has no outcome yet", key, requesters), nil)
 	}
-	if interest.hasKey(m.KeyNames[intent.Key]) && (intent.Op != leaf.OpKeyProof || interest.SelfTests) {
+	if filter.hasKey(h.KeyNames[intent.Key]) && (intent.Op != leaf.OpKeyProof || filter.SelfTests) {
 		use := &Use{
 			Key: key, KeyHash: intent.Key, Operation: intent.Op.String(), Outcome: "open", Count: intent.Uses,
 			Requesters: intent.Requesters, Intent: index,
@@ -200,14 +200,14 @@ func (m *Memory) Stalled(ledger string, index uint64, now time.Time, interest *I
 }
 
 // hasKey reports whether a key concerns the team. A key that no entry has named does, since it could be a new version of a key of the team.
-func (i *Interest) hasKey(name string) bool {
+func (f *Filter) hasKey(name string) bool {
 	if name == "" {
-		return len(i.Keys) > 0
+		return len(f.Keys) > 0
 	}
-	return slices.ContainsFunc(i.Keys, func(wanted string) bool { return isVersionOf(name, wanted) })
+	return slices.ContainsFunc(f.Keys, func(wanted string) bool { return isVersionOf(name, wanted) })
 }
 
-func (m *Memory) nameOf(key leaf.Hash) string { return cmp.Or(m.KeyNames[key], key.String()) }
+func (h *History) nameOf(key leaf.Hash) string { return cmp.Or(h.KeyNames[key], key.String()) }
 
 // changeOfKey describes what an entry does to a key, or returns "".
 func changeOfKey(l *leaf.Leaf) string {
@@ -228,11 +228,11 @@ func changeOfKey(l *leaf.Leaf) string {
 	return ""
 }
 
-func (m *Memory) describeUse(e check.Entry) Data {
+func (h *History) describeUse(e check.Entry) Data {
 	l := e.Leaf
 	use := &Use{
-		Key: m.nameOf(e.Key), KeyHash: e.Key, Operation: l.Op.String(), Outcome: l.Kind.String(), Count: e.Uses,
-		Requesters: m.Intents[l.Closes].Requesters, Intent: l.Closes,
+		Key: h.nameOf(e.Key), KeyHash: e.Key, Operation: l.Op.String(), Outcome: l.Kind.String(), Count: e.Uses,
+		Requesters: h.Intents[l.Closes].Requesters, Intent: l.Closes,
 	}
 	use.Artefact, _ = l.Hash(leaf.TagArtefact)
 
@@ -255,8 +255,8 @@ func (m *Memory) describeUse(e check.Entry) Data {
 
 // describeCertificate also reports whether the certificate concerns a team. A CA certificate does, since it could certify their names
 // outside the log. So does a certificate that cannot be parsed here, since another program may accept it.
-func (m *Memory) describeCertificate(e check.Entry, wanted *Names) (data Data, matches bool) {
-	c := &Certificate{Issuer: m.nameOf(e.Key), Requester: shortList(m.Intents[e.Leaf.Closes].Requesters)}
+func (h *History) describeCertificate(e check.Entry, wanted *Names) (data Data, matches bool) {
+	c := &Certificate{Issuer: h.nameOf(e.Key), Requester: shortList(h.Intents[e.Leaf.Closes].Requesters)}
 	var what string
 	var ours []string
 
