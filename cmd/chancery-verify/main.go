@@ -246,9 +246,9 @@ func (s settings) proof(out, errs io.Writer) int {
 		return code
 	}
 
-	fmt.Fprintf(out, "ledger       %s\nid           %s\n", printable(p.Origin), p.Ledger)
+	fmt.Fprintf(out, "audit log    %s\nid           %s\n", printable(p.Origin), p.Ledger)
 	fmt.Fprintf(out, "entry        %d, %s of %s, at %s\n", p.Index, p.Kind, p.Op, p.Time.Format("2006-01-02 15:04:05 MST"))
-	fmt.Fprintf(out, "checkpoint   of %d entries, root %s, signed by the ledger\n", p.Size, p.Root)
+	fmt.Fprintf(out, "checkpoint   of %d entries with the hash %s, signed by the CA\n", p.Size, p.Root)
 	showCosignatures(out, p.Cosigned)
 	if p.Replaced != nil {
 		showReplacement(out, *p.Replaced)
@@ -501,69 +501,4 @@ func artefactsIn(name string, der []byte) (files []check.File) {
 		files = append(files, check.File{Name: name, Hash: leaf.Sum(one)})
 	}
 	return files
-}
-
-func show(out io.Writer, r result) {
-	fmt.Fprintf(out, "ledger       %s\nid           %s\n", printable(r.Origin), r.Ledger)
-	fmt.Fprintf(out, "entries      %d, root %s, the last of %s\n", r.Size, r.Root, r.Last.Format("2006-01-02 15:04:05 MST"))
-	if r.From > 0 {
-		fmt.Fprintf(out, "             %d of them were verified before\n", r.From)
-	}
-
-	fmt.Fprintf(out, "intents      %d: %d done, %d failed, %d orphaned, %d in flight\n", r.Intents, r.Done, r.Failed, r.Orphans, r.Open)
-	fmt.Fprintf(out, "certificates %d, each with its own done entry; %d revocations; %d CRLs hold what they must\n",
-		r.Certificates, r.Revocations, r.CRLs)
-	fmt.Fprintf(out, "grants       %d by officers, each with their signatures\n", r.Grants)
-	if r.Uses > 0 {
-		fmt.Fprintf(out, "batched      %d uses of keys, each under the root of its intent\n", r.Uses)
-	}
-	if r.Evidence+r.Openings > 0 {
-		fmt.Fprintf(out, "evidence     of %d intents, each what it rests on; %d commitments opened\n", r.Evidence, r.Openings)
-	}
-
-	if hashes := r.Hashes; hashes.Checked+hashes.Stated > 0 {
-		fmt.Fprintf(out, "file hashes  %d checked by somebody besides the requester, %d only stated\n", hashes.Checked, hashes.Stated)
-	}
-
-	fmt.Fprintf(out, "checkpoints  %d older ones agree with the newest\n", r.Checkpoints)
-	showCosignatures(out, r.Cosigned)
-	for _, f := range r.Files {
-		fmt.Fprintf(out, "recorded     %s by entry %d\n", printable(f.Name), f.Index)
-		if f.Checked != "" {
-			fmt.Fprintf(out, "             the hash of the signed file was checked by: %s\n", printable(f.Checked))
-		}
-	}
-	if r.Succeeds != "" {
-		fmt.Fprintf(out, "succeeds     ledger %s: compare with what you know of it\n", r.Succeeds)
-	}
-
-	for _, x := range r.Recoveries {
-		loss := "no known entry was lost"
-		if x.Known > x.Kept { // Known is a size, not an index
-			loss = fmt.Sprintf("the former entries %d to %d were lost", x.Kept, x.Known-1)
-		}
-		fmt.Fprintf(out, "recovery     at entry %d the officers recovered the audit log, and %s: %s\n", x.Entry, loss, printable(x.Why))
-	}
-
-	for _, x := range r.Replaced {
-		showReplacement(out, x)
-	}
-	for _, x := range r.Exported {
-		fmt.Fprintf(out, "exported     key %s at entry %d: the ledger does not see what that copy does\n", printable(x.Key), x.Entry)
-	}
-	if r.Backward > 0 {
-		fmt.Fprintf(out, "note         the clock went back %d times; the order of entries is their index\n", r.Backward)
-	}
-
-	if r.Period != nil {
-		showPeriod(out, r.Period)
-	}
-	for _, n := range r.Notes {
-		fmt.Fprintf(out, "note         %s\n", n)
-	}
-	fmt.Fprintln(out, "OK")
-}
-
-func showReplacement(out io.Writer, r check.Replacement) {
-	fmt.Fprintf(out, "replacement  at entry %d the officers replaced lost HSMs and named checkpoint key %s\n", r.Entry, r.Key)
 }

@@ -72,7 +72,9 @@ func (s *ApprovalHandlers) proposeKey(ctx context.Context, c web.Context, body h
 		admin.KeyParameters{Name: body.Name, Purpose: body.Purpose, Algorithm: body.Algorithm, HSMs: body.HSMs}, body.AskedBy)
 }
 
-func (s *ApprovalHandlers) proposeRotation(ctx context.Context, c web.Context, body hsmapi.RotateRequest) (none adminapi.Approval, _ error) {
+func (s *ApprovalHandlers) proposeRotation(
+	ctx context.Context, c web.Context, body hsmapi.RotateRequest,
+) (none adminapi.Approval, _ error) {
 	k, err := s.Keys.Find(ctx, c.Param("name"))
 	if err != nil {
 		return none, err
@@ -289,6 +291,8 @@ func (s *ApprovalHandlers) signingLimits(ctx context.Context, _ web.Context) (ad
 }
 
 // proposeAction handles [adminapi.Propose]: any operation that officers decide on.
-func (s *ApprovalHandlers) proposeAction(ctx context.Context, c web.Context, body adminapi.ProposalRequest) (none adminapi.Approval, _ error) {
+func (s *ApprovalHandlers) proposeAction(
+	ctx context.Context, c web.Context, body adminapi.ProposalRequest,
+) (none adminapi.Approval, _ error) {
 	return s.propose(ctx, c, body.Action, body.Parameters, body.AskedBy)
 }

@@ -91,7 +91,9 @@ func (s *CertificateHandlers) cfsslSign(ctx context.Context, c web.Context, body
 	return s.cfsslIssue(ctx, c, web.Principal(c), body)
 }
 
-func (s *CertificateHandlers) cfsslIssue(ctx context.Context, c web.Context, who admin.Principal, body cfsslSignRequest) (none cfsslAnswer, _ error) {
+func (s *CertificateHandlers) cfsslIssue(
+	ctx context.Context, c web.Context, who admin.Principal, body cfsslSignRequest,
+) (none cfsslAnswer, _ error) {
 	by := admin.Caller{Principal: who, Address: web.ClientAddress(c)}
 	order, err := s.RA.NewOrder(ctx, by, cmp.Or(body.Profile, cfsslProfile), body.Label)
 	if err != nil {
@@ -147,7 +149,9 @@ func cfsslVerifies(key []byte, r *auth.AuthenticatedRequest) bool {
 // cfsslAuthSign handles a request whose auth_key comes from an API token.
 //
 // A captured request can be replayed for as long as its token is valid. It yields a certificate for the same key and names.
-func (s *CertificateHandlers) cfsslAuthSign(ctx context.Context, c web.Context, body auth.AuthenticatedRequest) (none cfsslAnswer, _ error) {
+func (s *CertificateHandlers) cfsslAuthSign(
+	ctx context.Context, c web.Context, body auth.AuthenticatedRequest,
+) (none cfsslAnswer, _ error) {
 	if !s.CfsslAuth {
 		return none, problem.New(problem.Unauthorized,
 			"this server does not accept cfssl auth keys: its administrator can set cfssl_auth; "+

@@ -35,7 +35,9 @@ func (s *AccessHandlers) rotate(ctx context.Context, c web.Context, body adminap
 	return serviceAccountOf(m), nil
 }
 
-func (s *AccessHandlers) renewOwnToken(ctx context.Context, c web.Context, body adminapi.OwnTokenRequest) (none adminapi.ServiceAccount, _ error) {
+func (s *AccessHandlers) renewOwnToken(
+	ctx context.Context, c web.Context, body adminapi.OwnTokenRequest,
+) (none adminapi.ServiceAccount, _ error) {
 	_, presented, _ := strings.Cut(c.Request().Header.Get("Authorization"), " ")
 	token, m, err := s.ServiceAccounts.RenewOwnToken(ctx, presented, overlapOf(body))
 	if errors.Is(err, admin.ErrUnknownServiceAccount) {

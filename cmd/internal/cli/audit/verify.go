@@ -21,10 +21,10 @@ func verifyCommand(local Local) *cobra.Command {
 	c := &cobra.Command{
 		Use: "verify", Short: "Verify the audit log, and check it against everything that was signed",
 		Example: "  chancery audit verify\n  chancery audit verify --transcript lab.json --ledger 4f2a…",
-		Long: "Reads a snapshot of the database, even while the server is running, and recomputes the Merkle tree\n" +
-			"from its entries; checks tiles, head and every checkpoint's signature; that each intent is closed\n" +
-			"once; that certificates and done entries match one to one; and that officers signed what they\n" +
-			"decided. With the database secret it also finds tables that somebody else has written to.\n" +
+		Long: "Reads a snapshot of the database, even while the server is running. Checks that the entries match the\n" +
+			"signed checkpoints, that each use of a key has one outcome, that each certificate has its entry, and that\n" +
+			"officers signed what they decided. With the database secret it also finds tables that somebody else has\n" +
+			"written to.\n" +
 			"Exit code 7 and the first bad entry, or the tables, if a check fails.\n\n" +
 			"With --transcript it checks and prints the transcript of one ceremony instead, without a server: the officers'\n" +
 			"signatures, and each step and certificate against its entry.",
@@ -76,51 +76,53 @@ func verifyCommand(local Local) *cobra.Command {
 	return command.Needs(c, rbac.ReadAuditLog)
 }
 
+// showVerified tells an auditor what was checked. The last line is OK.
 func showVerified(w io.Writer, rep integrity.NodeReport) {
-	plaintext.Printf(w, `ledger       %s
-id           %s
-entries      %d, root %s
-intents      %d: %d done, %d failed, %d orphaned, %d in flight
-certificates %d, each with its own done entry; %d revocations, each with its entry
-grants       %d by officers, each with their signatures
-personal     %d values open their commitments, %d were erased
-checkpoints  %d, the newest covers %d entries
-witnesses    %d entries of the intent journal and %d anchored checkpoints agree
-`, rep.Origin, rep.Ledger, rep.Size, rep.Root,
-		rep.Intents, rep.Done, rep.Failed, rep.Orphans, rep.Open, rep.Certificates, rep.Revocations,
-		rep.Grants, rep.Opened, rep.Erased, rep.Checkpoints, rep.Signed, rep.Journaled, rep.Anchored)
-
-	if hashes := rep.Hashes; hashes.Checked+hashes.Stated > 0 {
-		plaintext.Printf(w, "file hashes  %d checked by somebody besides the requester, %d only stated\n", hashes.Checked, hashes.Stated)
+	line := func(label, format string, args ...any) {
+		plaintext.Printf(w, "%-12s "+format+"\n", append([]any{label}, args...)...)
 	}
-	plaintext.Printf(w, "OK\n")
 
-	if rep.Uses > 0 {
-		plaintext.Printf(w, "batched      %d uses of keys, each under the root of its intent\n", rep.Uses)
-	}
+	line("audit log", "%s", rep.Origin)
+	line("id", "%s", rep.Ledger)
+	line("entries", "%d, which together have the hash %s", rep.Size, rep.Root)
 	if rep.Archived > 0 {
-		plaintext.Printf(w, "archived     %d entries were read from the archive\n", rep.Archived)
-	}
-	if rep.Succeeds != "" {
-		plaintext.Printf(w, "succeeds     ledger %s: compare with what you know of it\n", rep.Succeeds)
+		line("archived", "%d of these entries were read from the archive", rep.Archived)
 	}
 
+	line("key uses", "%d, each recorded before it began: %d completed, %d failed, %d interrupted, %d in progress",
+		rep.Intents, rep.Done, rep.Failed, rep.Orphans, rep.Open)
+	if rep.Uses > 0 {
+		line("batches", "some of these uses are batches, which list %d operations", rep.Uses)
+	}
+	line("certificates", "%d issued and %d revoked, each as the audit log records it", rep.Certificates, rep.Revocations)
+	line("approvals", "%d approved requests, each with enough valid signatures of officers", rep.Grants)
+	if hashes := rep.Hashes; hashes.Checked+hashes.Stated > 0 {
+		line("file hashes", "%d checked by somebody besides the requester, %d only stated", hashes.Checked, hashes.Stated)
+	}
+
+	line("privacy", "%d personal values, such as client addresses, are unchanged; %d were erased", rep.Opened, rep.Erased)
+	line("checkpoints", "%d signed checkpoints match; the newest covers %d entries", rep.Checkpoints, rep.Signed)
+	line("local files", "%d entries and %d checkpoints that this node keeps outside the database match", rep.Journaled, rep.Anchored)
+
+	if rep.Succeeds != "" {
+		line("restored", "from the audit log %s; compare that ID with your records", rep.Succeeds)
+	}
 	if rep.Recovered > 0 {
-		plaintext.Printf(w, "recovered    %d (the officers approved continuing from an older database)\n", rep.Recovered)
+		line("recovered", "%d (the officers approved continuing from an older database)", rep.Recovered)
 	}
 	if rep.Replaced > 0 {
-		plaintext.Printf(w, "replaced     %d (the officers replaced lost HSMs and named a new checkpoint key)\n", rep.Replaced)
+		line("replaced", "%d (the officers replaced lost HSMs and named a new checkpoint key)", rep.Replaced)
 	}
-
 	for _, x := range rep.Exported {
-		plaintext.Printf(w, "exported     key %s at entry %d: the ledger does not see what that copy does\n", x.Key, x.Entry)
+		line("exported", "key %s at entry %d: the audit log does not see what that copy does", x.Key, x.Entry)
 	}
 
 	if rep.Keyless > 0 {
-		plaintext.Printf(w, "note: the personal data of %d archived entries was not checked: it needs a database secret "+
-			"that is not here, or was lost\n", rep.Keyless)
+		line("note", "the personal data of %d archived entries was not checked: it needs a database secret that is not here, or was lost",
+			rep.Keyless)
 	}
 	if rep.Backward > 0 {
-		plaintext.Printf(w, "note: the clock went back %d times; the order of entries is their index\n", rep.Backward)
+		line("note", "the clock went back %d times, so only the numbers of the entries give their order", rep.Backward)
 	}
+	plaintext.Printf(w, "OK\n")
 }
