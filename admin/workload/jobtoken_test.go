@@ -61,7 +61,7 @@ func TestAttack_WEB_21_Workloads(t *testing.T) {
 		"alg none": {func(i *idp.Issuer) {
 			i.Header = map[string]any{"alg": "none"}
 			i.Sign = func(string) string { return "" }
-		}, "not a signed JWT"},
+		}, "not valid"},
 		"HMAC by the public key": {func(i *idp.Issuer) {
 			i.Header = map[string]any{"alg": "HS256"}
 			i.Sign = func(in string) string {

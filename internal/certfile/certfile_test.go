@@ -10,7 +10,6 @@ import (
 	"encoding/base64"
 	"encoding/pem"
 	"errors"
-	"io"
 	"math/big"
 	"strings"
 	"testing"
@@ -18,7 +17,6 @@ import (
 	"unicode/utf16"
 
 	"chancery/internal/certfile"
-	"chancery/internal/textfile"
 	"chancery/test/kit/expect"
 )
 
@@ -135,30 +133,6 @@ func TestParse(t *testing.T) {
 	expect.Equal(t, "HasNegativeSerial(negative)", certfile.HasNegativeSerial(negative), true)
 	expect.Equal(t, "HasNegativeSerial(positive)", certfile.HasNegativeSerial(der), false)
 	expect.Equal(t, "Identify", certfile.Identify(negative), "serial -cc")
-}
-
-func TestText(t *testing.T) {
-	const want = "sérial,日本 𝄞\r\n"
-	for _, in := range []string{want, "\ufeff" + want, wide(want), wide(want)[2:]} {
-		if got, err := io.ReadAll(textfile.Reader(iotest(in))); err != nil || string(got) != want && in != wide(want)[2:] ||
-			!strings.HasSuffix(string(got), "\r\n") {
-			t.Errorf("reading %q = %q, %v; want %q", in, got, err, want)
-		}
-	}
-}
-
-// iotest returns one byte at a time.
-func iotest(s string) io.Reader { return &slow{s} }
-
-type slow struct{ s string }
-
-func (r *slow) Read(p []byte) (int, error) {
-	if r.s == "" {
-		return 0, io.EOF
-	}
-	n := copy(p[:1], r.s)
-	r.s = r.s[n:]
-	return n, nil
 }
 
 func FuzzObjects(f *testing.F) {

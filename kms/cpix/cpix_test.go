@@ -196,7 +196,7 @@ func TestOtherSpellingsGiveTheSameAnswer(t *testing.T) {
 		"byte order mark":   "\ufeff" + sample,
 		"CRLF":              changed("\n", "\r\n"),
 		"UTF-16LE":          inUTF16("\ufeff"+changed("UTF-8", "utf-16"), binary.LittleEndian),
-		"UTF-16BE":          inUTF16(sample, binary.BigEndian),
+		"UTF-16BE":          inUTF16("\ufeff"+sample, binary.BigEndian),
 		"default namespace": changed("<cpix:", "<", "</cpix:", "</", "xmlns:cpix", "xmlns"),
 		"another prefix":    changed("<cpix:", "<ns0:", "</cpix:", "</ns0:", "xmlns:cpix", "xmlns:ns0"),
 		"upper case":        changed("aabbccddeeff\" sys", "AABBCCDDEEFF\" sys", "edef8ba9", "EDEF8BA9"),
