@@ -58,15 +58,6 @@ for file in README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md test/released/REA
 	$(find docs/*/ -type f ! -path 'docs/screenshots/*' ! -name '*.dot') $(sed -n 's|^!/\(docs/screenshots/\)|\1|p' .gitignore); do
 	install -D -m 644 "$file" "$manual/$file"
 done
-# Units and settings that version 0.2.0 installed name these two, and outlive an upgrade.
-ln -sf docs/operating/install.md "$manual/production.md"
-ln -sf docs/reference/settings.md "$manual/configuration.md"
-# Configuration files that versions up to 0.4.0 installed name this one.
-ln -sf settings.md "$manual/docs/reference/chancery.yaml"
-# Settings that were copied from the annotated file of version 0.3.0 name these two.
-install -d "$manual/docs/devices"
-ln -sf ../hsms/README.md "$manual/docs/devices"
-ln -sf ../hsms/README.md "$manual/docs/devices/qualifying.md"
 sh deploy/licences.sh ./cmd/chancery ./cmd/chancery-hsm ./cmd/chancery-awskms ./cmd/chancery-sign ./cmd/chancery-verify \
 	>"$manual/third-party.txt"
 install -m 644 deploy/chancery.yaml "$manual/examples"

@@ -73,16 +73,10 @@ func TestInstallUnderPrefix(t *testing.T) {
 	for _, file := range []string{
 		"bin/chancery-verify", "sbin/chancery-softhsm-token", "share/man/man1/chancery.1.gz", "share/bash-completion/completions/chancery",
 		"share/doc/chancery/docs/README.md", "share/doc/chancery/docs/operating/install.md",
-		"share/doc/chancery/production.md", "share/doc/chancery/configuration.md", // files of 0.2.0 name these two
 		"share/doc/chancery/examples/prepare.sh", "share/man/man1/chancery-hsm.1.gz", "share/man/man1/chancery-verify.1.gz",
 		"lib/chancery/chancery-awskms.so", "share/chancery/monitoring/alerts.yaml", "share/chancery/monitoring/dashboard.json",
 	} {
 		program.Must(t, nil, "test", "-s", filepath.Join(prefix, file))
-	}
-
-	// The annotated settings of 0.3.0 name these pages in their earlier folder.
-	for _, page := range []string{"README.md", "qualifying.md"} {
-		program.Must(t, nil, "test", "-s", filepath.Join(prefix, "share/doc/chancery/docs/devices", page))
 	}
 
 	for _, name := range []string{"chancery", "chancery-hsm"} {

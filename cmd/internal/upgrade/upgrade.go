@@ -1,7 +1,7 @@
 // Package upgrade lists the steps that an upgrade to this program needs on one installation.
 //
-// A change that needs a step adds it here, with the condition under which it applies. docs/operating/upgrade.md keeps only the steps
-// that cannot be detected on the server.
+// A change that needs a step adds it here, with the condition under which it applies. The changelog lists all steps, including
+// those that cannot be detected on the server.
 package upgrade
 
 import (

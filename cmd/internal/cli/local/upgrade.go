@@ -37,7 +37,7 @@ func checkUpgrade(ctx context.Context, out io.Writer, cfg *config.Config) error 
 	printSection(out, "Required before the upgrade", plan.Required)
 	printSection(out, "Review before the upgrade", plan.Before)
 	printSection(out, "After the upgrade", plan.After)
-	plaintext.Printf(out, "\nFor what cannot be detected here, see docs/operating/upgrade.md#what-the-check-cannot-see\n")
+	plaintext.Printf(out, "\nFor what cannot be detected here, read \"Before you upgrade\" in CHANGELOG.md\n")
 
 	if len(plan.Required) > 0 {
 		return exit.Errorf(exit.Config, "do not upgrade yet: take the required steps, and run this again")
