@@ -66,9 +66,6 @@ type OfficerHeader struct {
 	Nonce     []byte `json:"nonce"` // 16 bytes, never used before
 	Signature []byte `json:"signature"`
 
-	// BodySHA256 is needed for a body above [LongSignedBody], which the server reads only after it has verified the signature.
+	// BodySHA256 is needed for a body above 64 KiB, which the server reads only after it has verified the signature.
 	BodySHA256 []byte `json:"body_sha256,omitempty"`
 }
-
-// LongSignedBody is in bytes.
-const LongSignedBody = 64 << 10

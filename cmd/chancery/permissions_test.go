@@ -120,7 +120,7 @@ func answers(t *testing.T, userList quorum.UserList) (id string, out map[string]
 	text := func(v any) string { return string(must(json.Marshal(v))) }
 	return id, map[string]string{
 		"officers": text(map[string]any{"roster": userList}),
-		"machines": `{"machines": [{"id": "4f2a9c07d1e35b68", "name": "ci"}]}`,
+		"machines": `{"machines": [{"id": "4f2a9c07d1e35b68", "account": "4f2a9c07d1e35b68", "name": "ci"}]}`,
 		"approvals": text(map[string]any{
 			"terms": map[string]any{"ledger": hex.EncodeToString(terms.Ledger[:]), "roster": userList},
 		}),

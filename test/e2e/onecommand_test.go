@@ -44,7 +44,7 @@ func TestOneCommandForEachTask(whole *testing.T) {
 		expect.Contains(t, "the usable keys", s.Command(0, "key", "list", "--usable"), "orders")
 		expect.Contains(t, "the usage", s.Command(0, "key", "show", "orders", "--usage"), "version 1: key orders")
 		expect.Contains(t, "the summary", s.Command(0, "audit", "list", "--key", "orders", "--summary", "--since", "7d", "--csv"),
-			"api:admin-token,")
+			"admin-token,data-key,1,")
 		expect.Contains(t, "the uses of the file", s.Command(0, "audit", "list", "--ciphertext", in("order.sealed")), "data-key")
 		expect.Contains(t, "a filter", s.Command(2, "audit", "list", "--key", "orders", "--summary", "--op", "vote"), "--op")
 		expect.Contains(t, "a wrong signature",

@@ -243,8 +243,8 @@ func TestTraceAfterALeak(whole *testing.T) {
 		l.says(1, "never was", "trace", "invitation:4f2a")
 		l.says(2, "--since", "trace", "machine:desk", "--since", "", "--revoke", "--reason", "leaked", "--yes")
 		l.says(1, "not listed", "trace", "invitation:00112233445566aa")
-		l.says(1, "add --yes", "trace", "machine:desk", "--revoke")
-		l.says(1, "nothing was revoked", "trace", "machine:desk", "--revoke", "--reason", "leaked")
+		l.says(2, "add --yes", "trace", "machine:desk", "--revoke")
+		l.says(2, "nothing was revoked", "trace", "machine:desk", "--revoke", "--reason", "leaked")
 		l.finds(stolen.all, "machine:desk")
 	})
 

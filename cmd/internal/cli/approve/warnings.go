@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"slices"
 	"strings"
 
 	"chancery/admin"
@@ -17,13 +16,10 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// cannotPlan are the answers to a caller who may only read, and the answers of a server of an earlier version.
-var cannotPlan = []int{http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed}
-
 // PlanPolicies has the server check changes as it would for a request, and prints whom they affect.
 func PlanPolicies(ctx context.Context, w io.Writer, r *client.Remote, changes []policy.Change) error {
 	plan, err := r.Post(ctx, adminapi.PlanPolicies, adminapi.PlanRequest{Changes: changes})
-	if answer, ok := errors.AsType[client.StatusError](err); ok && slices.Contains(cannotPlan, answer.Status) {
+	if answer, ok := errors.AsType[client.StatusError](err); ok && answer.Status == http.StatusForbidden { // the caller may only read
 		return plaintext.Printf(w, "The server has not checked these changes: %s\n", err)
 	}
 	if err != nil {

@@ -52,9 +52,6 @@ func runTask(
 	defer server.CloseIdleConnections()
 
 	task, err := server.Post(ctx, api.StartAuditTask, order)
-	if client.IsNotFound(err) {
-		return api.AuditResult{}, fmt.Errorf("%w; a server of an earlier version does this only for a command on its own machine", err)
-	}
 	if err != nil {
 		return api.AuditResult{}, err
 	}

@@ -406,10 +406,7 @@ func (r *Remote) sign(req *http.Request, body []byte, name, file string) error {
 		return err
 	}
 
-	header := adminapi.OfficerHeader{Officer: name, Time: now.Unix(), Nonce: nonce[:], Signature: sig}
-	if len(body) > adminapi.LongSignedBody { // servers up to 0.4.0 refuse the member
-		header.BodySHA256 = sum[:]
-	}
+	header := adminapi.OfficerHeader{Officer: name, Time: now.Unix(), Nonce: nonce[:], Signature: sig, BodySHA256: sum[:]}
 	text, err := json.Marshal(header)
 	if err != nil {
 		return err

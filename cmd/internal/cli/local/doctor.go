@@ -67,7 +67,6 @@ type doctorFlags struct {
 // diagnoses is the command's findings.
 type diagnoses struct {
 	OK    bool               `json:"ok"`
-	Notes []string           `json:"notes,omitempty"` // as released; they only repeat steps
 	HSMs  []doctor.Diagnosis `json:"members"`
 	Steps []protocol.Step    `json:"steps"` // about what the server needs besides the HSMs
 
@@ -77,9 +76,6 @@ type diagnoses struct {
 func (d *diagnoses) add(s protocol.Step) {
 	d.Steps = append(d.Steps, s)
 	d.OK = d.OK && !s.Failed()
-	if !s.OK {
-		d.Notes = append(d.Notes, s.Detail)
-	}
 }
 
 func (d *doctorFlags) run(c *cobra.Command) error {
@@ -140,10 +136,8 @@ func (d *doctorFlags) run(c *cobra.Command) error {
 		o.Progress = func(what string) { p.Show("HSM %s: %s", m.Name, what) }
 		diagnosis := server.Diagnose(c.Context(), m, o, enrolled)
 		if hasFailedLogin(m.Signer, m.JournalPath) {
-			step := failedLoginStep(m.Name)
 			diagnosis.OK = false
-			diagnosis.Steps = append(diagnosis.Steps, step)
-			out.Notes = append(out.Notes, step.Detail+"; "+step.Next)
+			diagnosis.Steps = append(diagnosis.Steps, failedLoginStep(m.Name))
 		}
 
 		out.OK = out.OK && diagnosis.OK

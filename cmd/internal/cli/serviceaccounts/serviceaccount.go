@@ -2,7 +2,6 @@
 package serviceaccounts
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -217,7 +216,7 @@ func serviceAccountShow() *cobra.Command {
 
 func printAccount(w io.Writer, m adminapi.ServiceAccount) {
 	client.Row(w, "name", m.Name)
-	client.Row(w, "ID", accountID(m))
+	client.Row(w, "ID", m.Account)
 	client.Row(w, "state", states.Shown(w, stateOf(m)))
 	if m.KeyProblem != "" {
 		client.Row(w, "why", m.KeyProblem)
@@ -340,7 +339,7 @@ func idToRevoke(ctx context.Context, r *client.Remote, word string) (string, err
 		return word, nil
 	}
 	one, err := findAccount(ctx, r, word)
-	return accountID(one), err
+	return one.Account, err
 }
 
 // findAccount finds a service account by its name or an ID. Of the accounts with that name it takes the active one, or else the newest.
@@ -356,7 +355,7 @@ func findAccount(ctx context.Context, r *client.Remote, word string) (adminapi.S
 	active := slices.DeleteFunc(slices.Clone(named), func(m adminapi.ServiceAccount) bool {
 		return m.Revoked != nil || !m.Expires.After(time.Now())
 	})
-	active = slices.CompactFunc(active, func(a, b adminapi.ServiceAccount) bool { return accountID(a) == accountID(b) })
+	active = slices.CompactFunc(active, func(a, b adminapi.ServiceAccount) bool { return a.Account == b.Account })
 	switch {
 	case len(named) == 0:
 		return adminapi.ServiceAccount{}, noAccount(word)
@@ -382,12 +381,9 @@ var accountNames = client.NamesIn(adminapi.ListServiceAccounts, func(list admina
 	return names
 })
 
-// accountID also suits a server of an earlier release, which names no account.
-func accountID(m adminapi.ServiceAccount) string { return cmp.Or(m.Account, m.ID) }
-
 // described returns an account as a request to the officers names it.
 func described(m adminapi.ServiceAccount) admin.RenewedServiceAccount {
-	return admin.RenewedServiceAccount{ID: accountID(m), Name: m.Name, Owner: m.Owner, Roles: m.Roles}
+	return admin.RenewedServiceAccount{ID: m.Account, Name: m.Name, Owner: m.Owner, Roles: m.Roles}
 }
 
 func serviceAccountAWSKey() *cobra.Command {

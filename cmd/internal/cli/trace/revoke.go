@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -92,25 +90,12 @@ func (t *tracer) confirm(c *cobra.Command, count int) error {
 		return nil
 	}
 	if !command.AtTerminal(c.InOrStdin()) {
-		code := exit.Usage
-		if isDevice(c.InOrStdin()) {
-			code = exit.Failure // as released for /dev/null, which counted as the answer no
-		}
-		return exit.Errorf(code, "nothing was revoked; to revoke these %d without a terminal, add --yes", count)
+		return exit.Errorf(exit.Usage, "nothing was revoked; to revoke these %d without a terminal, add --yes", count)
 	}
 	if !command.Confirm(c, fmt.Sprintf("Revoke these %d for good?", count)) {
 		return errors.New("nothing was revoked")
 	}
 	return nil
-}
-
-func isDevice(in io.Reader) bool {
-	f, ok := in.(*os.File)
-	if !ok {
-		return false
-	}
-	info, err := f.Stat()
-	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }
 
 func (r *revocation) untilNoneIsLeft(ctx context.Context, search api.Query[opsapi.Descendants], found opsapi.Descendants) error {
