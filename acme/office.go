@@ -115,15 +115,6 @@ func (off *Office) Permitted(ctx context.Context, b Binding) ([]string, error) {
 	return d.Names.Permit, nil
 }
 
-// ClientLines are commands that register with an external account key, for certbot, and for lego 5.
-func ClientLines(directory, kid, key string) []string {
-	return []string{
-		fmt.Sprintf("certbot register --server %s --eab-kid %s --eab-hmac-key %s --agree-tos --email YOU@EXAMPLE", directory, kid, key),
-		fmt.Sprintf("lego run --server %s --eab --eab.kid %s --eab.hmac %s --accept-tos --email YOU@EXAMPLE --http --domains NAME",
-			directory, kid, key),
-	}
-}
-
 // RevokeBinding revokes an external account key; its accounts are unaffected. Errors: *Problem if there is none that could be revoked, and
 // errors from the audit log.
 func (off *Office) RevokeBinding(ctx context.Context, id, by, reason string) error {

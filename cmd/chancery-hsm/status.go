@@ -59,9 +59,9 @@ func status(settings *service.Settings) error {
 
 	fmt.Printf("Service      %s\n", state)
 	fmt.Printf("Fingerprint  %s\n", fingerprint)
-	fmt.Printf("Ledger ID    %s\n", cmp.Or(a.Ledger, "none"))
+	fmt.Printf("Audit log ID %s\n", cmp.Or(a.Ledger, "none"))
 	fmt.Printf("Officers     %s\n", cmp.Or(a.UserList, "none"))
-	fmt.Printf("Ceilings     %s\n", cmp.Or(signingLimits.Entries().Digest(), "none"))
+	fmt.Printf("Limits       %s\n", cmp.Or(signingLimits.Entries().Digest(), "none"))
 	log.print()
 	printRefusals(refused)
 

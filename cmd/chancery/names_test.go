@@ -127,8 +127,8 @@ func TestCertificateIsFoundByItsName(t *testing.T) {
 
 	out, err := server.run(t, "cert revoke web2.corp")
 	expect.Error(t, "a name of two certificates", err, "web2.corp has 2 matches")
-	expect.Contains(t, "the list of matches", out, "\n0d ")
-	expect.Contains(t, "the list of matches", out, "\n0e ")
+	expect.Contains(t, "the list of matches", out, " 0d\n")
+	expect.Contains(t, "the list of matches", out, " 0e\n")
 }
 
 func TestNameStandsForAnID(t *testing.T) {

@@ -50,7 +50,7 @@ func TestOutputIsAsPrivateAsItsSourceAndIsReplacedByTheNextRun(t *testing.T) {
 
 		for range 2 {
 			_, said := signScript(t, flags...)
-			expect.Contains(t, "sign", said, "ledger entry")
+			expect.Contains(t, "sign", said, "audit log entry")
 		}
 
 		info, err := os.Stat(out)

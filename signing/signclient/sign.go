@@ -107,7 +107,7 @@ func (s *session) runOne(ctx context.Context) error {
 	}
 
 	r := one.result
-	return plaintext.Printf(report, "%s (%s), ledger entry %d, proof: %s\n", r.File, r.Format, r.Entry, r.ProofURL)
+	return plaintext.Printf(report, "%s (%s), audit log entry %d, proof: %s\n", r.File, r.Format, r.Entry, r.ProofURL)
 }
 
 func (s *session) reportDryRun(one *outcome) error {

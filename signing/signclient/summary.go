@@ -90,7 +90,7 @@ func (s *session) report(sum summary) error {
 func (r result) line() string {
 	line := fmt.Sprintf("%s (%s)", visible(r.File), cmp.Or(r.Format, "content only"))
 	if r.Entry != 0 {
-		line += fmt.Sprintf(", ledger entry %d", r.Entry)
+		line += fmt.Sprintf(", audit log entry %d", r.Entry)
 	}
 	return line
 }

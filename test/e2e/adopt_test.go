@@ -192,7 +192,8 @@ func (o *oldCA) found(cli site.CommandLine, s *site.Site, good, gone, late strin
 		"POST", "/api/v1/certificates", map[string]string{"csr": string(csr), "profile": "tls-server"}, &fresh); err != nil {
 		t.Fatal(err)
 	}
-	if out := cli.Run(0, "cert", "revoke", "--of-key", shared, "--cause", "keyCompromise"); !strings.Contains(out, "2 revoked") {
+	if out := cli.Run(0, "cert", "revoke", "--of-key", shared, "--cause", "keyCompromise"); !strings.Contains(out,
+		"2 certificates revoked") {
 		t.Errorf("revoked by key: %s", out)
 	}
 	for _, serial := range []string{fresh.Serial, serialIn(t, shared)} {

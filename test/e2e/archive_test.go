@@ -252,7 +252,7 @@ func archiveStory(whole *testing.T, database string) {
 		}
 
 		out := a.Command(1, "cert", "revoke", ordered, a.TempFile("unreadable.pem", "no certificate"))
-		if !strings.Contains(out, "archive") || !strings.Contains(out, "unreadable.pem") || !strings.Contains(out, "2 could not be") {
+		if !strings.Contains(out, "archive") || !strings.Contains(out, "unreadable.pem") || !strings.Contains(out, "2 failed") {
 			t.Errorf("revoking it by its file: %s", out)
 		}
 		if rep := a.AuditVerify(); rep.Archived < 512 {

@@ -135,7 +135,7 @@ func TestBackupAndRestore(whole *testing.T) {
 		s.Stop()
 		before = s.AuditVerify()
 		for what, text := range map[string]string{"the designation": designated, "the manifest": printed} {
-			if !strings.Contains(text, "ledger   "+before.Ledger+"\n") {
+			if !strings.Contains(text, "audit log ID  "+before.Ledger+"\n") {
 				t.Errorf("%s does not show the ledger's id:\n%s", what, text)
 			}
 		}

@@ -44,7 +44,7 @@ func TestEverydayCommands(whole *testing.T) {
 	})
 	t.Step("roles have new words, and are stored as released", func() {
 		s.Command(0, "service-account", "create", "shop", "--role", "encrypt,key=orders", "--role", "opener")
-		matches(`\n\w{16} +shop +token +active .* encrypt,key=orders decrypt\n`, s.Command(0, "service-account", "list"))
+		matches(`\nshop +active +encrypt,key=orders decrypt +token .* \w{16}\n`, s.Command(0, "service-account", "list"))
 		matches(`"sealer,key=orders"`, s.Command(0, "service-account", "list", "--json"))
 	})
 	t.Step("what ends soon comes first", func() {
@@ -100,9 +100,9 @@ func TestEverydayCommands(whole *testing.T) {
 		matches(`\nstate +good\n`, s.Command(0, "cert", "show", "www.example.org"))
 		matches(`\nstate +valid\r`, onTerminal("cert show www.example.org"))
 
-		matches(`1 put on hold`, s.Command(0, "cert", "hold", "www.example.org"))
+		matches(`1 certificate put on hold`, s.Command(0, "cert", "hold", "www.example.org"))
 		matches(`is good again`, s.Command(0, "cert", "release", "www.example.org"))
-		matches(`^ORDER`, s.Command(0, "acme", "order", "list", "--state", "failed"))
+		matches(`^NAMES`, s.Command(0, "acme", "order", "list", "--state", "failed"))
 		matches(`there is no order for web1.team.corp`, s.Command(1, "acme", "order", "show", "web1.team.corp"))
 	})
 	t.Step("what is created can be listed and shown by its name", func() {
@@ -147,7 +147,7 @@ func TestEverydayCommands(whole *testing.T) {
 		matches(`approval rules:\r\n  approvals by CLI key  0 → 1\r\n`, onTerminal("approve show "+id))
 		matches(`\n  approvals by CLI key  0 → 1\n`, s.Command(0, "approve", "show", id))
 
-		matches(`^You have asked to .*encryption key orders`, onTerminal("key create orders --purpose encryption"))
+		matches(`waits for 2 officers, .* You have asked to .*encryption key orders`, onTerminal("key create orders --purpose encryption"))
 	})
 	t.Step("errors name commands", func() {
 		matches("key notes is already enabled", s.Command(1, "key", "enable", "notes", "--reason", "twice"))

@@ -122,14 +122,14 @@ func TestCompromise(whole *testing.T) {
 	})
 
 	t.Step("a date makes the earlier signatures valid again", func() {
-		expect.Contains(t, "cert revoke", revoke(tooLate), "1 revoked")
+		expect.Contains(t, "cert revoke", revoke(tooLate), "1 certificate revoked")
 		awaitDate(tooLate)
 		s.Command(0, "verify", good, bad)
 	})
 
 	t.Step("an earlier date recalls the thief's file", func() {
-		expect.Contains(t, "cert revoke", revoke(afterGood), "1 revoked")
-		expect.Contains(t, "cert revoke with the later date", revoke(tooLate), "0 revoked, 1 were already")
+		expect.Contains(t, "cert revoke", revoke(afterGood), "1 certificate revoked")
+		expect.Contains(t, "cert revoke with the later date", revoke(tooLate), "0 certificates revoked; 1 already")
 		expect.Contains(t, "cert show", s.Command(0, "cert", "show", "0x"+serial), afterGood.Format(time.RFC3339)+"\nsubject")
 		awaitDate(afterGood)
 
@@ -218,7 +218,7 @@ func TestCompromiseAfterRotation(t *testing.T) {
 	for i, version := range found.Versions {
 		expect.Equal(t, "whether the recall covers "+version.Name, version.Covered, i == 1)
 	}
-	expect.Contains(t, "what sign printed", receipt, fmt.Sprintf("ledger entry %d,", found.Signed.Newest[0].Entry))
+	expect.Contains(t, "what sign printed", receipt, fmt.Sprintf("audit log entry %d,", found.Signed.Newest[0].Entry))
 	t.Log(revoke(0, "--key-name", "rec", "--since", since, "--dry-run"))
 
 	expect.Contains(t, "the preview of another version", revoke(0, "0x"+found.Versions[0].Serials[0], "--since", since, "--dry-run"),
@@ -237,7 +237,7 @@ func TestCompromiseAfterRotation(t *testing.T) {
 	}
 
 	// Without a date, all that the key has signed is refused, and the fresh version goes on.
-	expect.Contains(t, "cert revoke without a date", revoke(0, "--key-name", "rec"), "2 revoked")
+	expect.Contains(t, "cert revoke without a date", revoke(0, "--key-name", "rec"), "2 certificates revoked")
 	awaitVerdict(old, 7)
 	awaitVerdict(good, 7)
 	fresh, _ := sign("fresh.txt")
@@ -249,7 +249,8 @@ func TestCompromiseAfterRotation(t *testing.T) {
 	expect.Contains(t, "cert revoke with a later date", out, "no version has")
 
 	// The date also reaches version 1, which has signed nothing since.
-	expect.Contains(t, "cert revoke with the date", revoke(0, "--key-name", "rec", "--since", since, "--except", "rec.v3"), "2 revoked")
+	expect.Contains(t, "cert revoke with the date", revoke(0, "--key-name", "rec", "--since", since, "--except", "rec.v3"),
+		"2 certificates revoked")
 	awaitVerdict(old, 0)
 	awaitVerdict(good, 0)
 	s.Command(0, "verify", fresh)

@@ -131,7 +131,7 @@ func TestP12SiteLost(whole *testing.T) {
 		b.awaitFollowed()
 
 		said := b.verify(0)
-		expect.Contains(t, "the rehearsal", said, "The backup HSM far has proved its keys")
+		expect.Contains(t, "the rehearsal", said, "The backup HSM far has passed the test of its keys")
 		b.verify(7, "--max-age", "1s")
 
 		elsewhere := program.Must(t, nil, program.Chancery, "backup", "verify", folder, "--ledger", b.ledger, "--key", b.key)
@@ -153,7 +153,7 @@ func TestP12SiteLost(whole *testing.T) {
 
 	t.Step("one vote recovers the database and replaces the HSMs", func() {
 		said := b.plan()
-		expect.Contains(t, "the plan", said, "The backup token would become HSM far")
+		expect.Contains(t, "the plan", said, "The backup HSM would become the active HSM far")
 		b.AuditorArgs = append(b.AuditorArgs, "--replacement-key", checkpointKeyIn(said))
 
 		b.carryOut(4)

@@ -207,7 +207,7 @@ func TestFireDrill(whole *testing.T) {
 		}
 
 		s.AuditVerify()
-		last := regexp.MustCompile(`ledger entry +(\d+)`).FindStringSubmatch(out)
+		last := regexp.MustCompile(`audit log entry +(\d+)`).FindStringSubmatch(out)
 		await.Until(s.T, "the last entry has a proof", func() bool {
 			var proof json.RawMessage
 			code, _ := s.API(client, token, "GET", "/ledger/bundle/"+last[1], nil, &proof)

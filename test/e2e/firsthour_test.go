@@ -100,7 +100,7 @@ func TestFirstHour(whole *testing.T) {
 		id := s.Asked("key", "create", "notes", "--purpose", "document")
 		s.Command(0, "approve", "sign", id, "--officer", "officer-1")
 		line = "stty cols 120; " + program.Chancery + " approve sign " + id + " --officer officer-2 --yes --wait --dir " + s.Dir
-		expect.Contains(t, "a result", program.Must(t, nil, "script", "-qec", line, "/dev/null"), "Done: ")
+		expect.Contains(t, "a result", program.Must(t, nil, "script", "-qec", line, "/dev/null"), id+": done: ")
 
 		expect.Contains(t, "key disable", s.Command(0, "key", "disable", "document", "--reason", "a test", "--json"), "{}\n")
 		expect.Contains(t, "an error", s.Command(1, "key", "show", "nope", "--json"), `"exit_code":1,"type":"not-found"}`)

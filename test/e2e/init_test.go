@@ -118,7 +118,7 @@ func (p *founded) signFile(request string) {
 	}
 }
 
-var ledgerIDLine = regexp.MustCompile(`Ledger ID +([0-9a-f]{64})`)
+var ledgerIDLine = regexp.MustCompile(`Audit log ID +([0-9a-f]{64})`)
 
 // One init gives two HSMs, a backup and an officer who runs the CA, without a vote. Every way back from a loss works from there.
 func TestInitBuildsTheSafeCA(whole *testing.T) {
@@ -132,7 +132,7 @@ func TestInitBuildsTheSafeCA(whole *testing.T) {
 	t.Step("init backs the keys up, and finds nothing lacking", func() {
 		out := p.Init(p.safeInit()...)
 		expect.Contains(t, "init", out, "Key root      P-384 on alpha, beta\n")
-		expect.Contains(t, "init", out, "Backup token  far, which has proved 3 keys\n")
+		expect.Contains(t, "init", out, "Backup HSM    far, tested with 3 keys\n")
 		expect.Contains(t, "init", out, "First backup  site: ")
 		expect.Lacks(t, "init", out, "still lacks")
 		ledger = []string{"--ledger", ledgerIDLine.FindStringSubmatch(out)[1]}
@@ -152,7 +152,7 @@ func TestInitBuildsTheSafeCA(whole *testing.T) {
 	t.Step("the officers change the roster that gave the roles", func() {
 		p.local(0, "people", "new-key", "eve", "--out", p.path("eve.pem"))
 		p.Act("people", "add", "eve", "--public-key", p.path("eve.pem.pub"), "--role", "auditor")
-		p.Says(0, "roster version 2", "people", "list")
+		p.Says(0, "(version 2,", "people", "list")
 		p.Run(0, "hsm", "backup", "far", "--out", p.path("later"))
 		p.S.Stop()
 		expect.Equal(t, "the grants of officers", p.verify(), 1)
@@ -269,7 +269,7 @@ func TestInitRefusesSlipsBeforeItCreatesAnything(t *testing.T) {
 	// No attempt has bound the tokens to its officers. Without the flag, a token of hsm.backups is not designated.
 	p.configure(far, "")
 	out := p.Init("--role", "bob=administrator")
-	expect.Lacks(t, "init", out, "Backup token")
+	expect.Lacks(t, "init", out, "Backup HSM  ")
 	expect.Contains(t, "init", out, "This CA still lacks:\n  - a backup of its keys, since --designate was not given")
 	expect.Contains(t, "init", out, "  - daily backups of its database")
 	expect.Contains(t, "init", out, "  - a spare officer")
@@ -290,7 +290,7 @@ func TestInitContinuesAfterACrashInItsBackup(t *testing.T) {
 
 	expect.Contains(t, "init without the token", p.local(3, safe[:len(safe)-2]...), "continue with --designate far")
 	expect.Contains(t, "init with other roles", p.local(3, append(slices.Clip(safe), "--role", "bob=signer")...), "other officers, roles")
-	expect.Contains(t, "init", p.local(0, safe...), "Backup token  far, which has proved 3 keys\n")
+	expect.Contains(t, "init", p.local(0, safe...), "Backup HSM    far, tested with 3 keys\n")
 
 	p.serve()
 	await.Until(t, "the status has no findings", func() bool { return len(p.findings()) == 0 })

@@ -111,7 +111,7 @@ func TestKeysRotate(whole *testing.T) {
 		if out, code := s.Try("sign", s.TempFile("fourth.txt", "four"), "--key", "release"); code == 0 {
 			t.Errorf("the rotation has reset the limit: %s", out)
 		}
-		says(0, "audit list --summary --key release", "admin-token sign 3")
+		says(0, "audit list --summary --key release", "admin token sign 3")
 		says(0, "audit list --summary --key issuing --csv", "key:release.v2,certificate,1,")
 	})
 	t.Step("an old version is retired before it is destroyed, which revokes its certificate", func() {

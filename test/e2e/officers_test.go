@@ -69,7 +69,7 @@ func TestOfficers(t *testing.T) {
 	approve(add, "officer-1", "officer-2")
 	state(add, "done")
 	list := line.Run(0, "people", "list")
-	expect.Contains(t, "people list: output", list, "roster version 1")
+	expect.Contains(t, "people list: output", list, "(version 1,")
 	expect.Contains(t, "people list: output", list, "dan")
 
 	approve(earlier, "officer-2")
@@ -109,7 +109,7 @@ func TestOfficers(t *testing.T) {
 	expect.Equal(t, "the ledger: Grants", s.AuditVerify().Grants, 6)
 	s.Kill()
 	s.Start()
-	if out := line.Run(0, "people", "list"); !strings.Contains(out, "roster version 3") || strings.Contains(out, "officer-2") {
+	if out := line.Run(0, "people", "list"); !strings.Contains(out, "(version 3,") || strings.Contains(out, "officer-2") {
 		t.Errorf("after a restart people list must have version 3, without officer-2:\n%s", out)
 	}
 	s.AuditVerify()

@@ -38,7 +38,7 @@ func TestOneCommandForEachTask(whole *testing.T) {
 		s.Command(0, "encrypt", s.TempFile("order.txt", "an order"), "--key", "orders", "--out", in("order.sealed"))
 		await.Until(t, "the use is counted", func() bool {
 			out, code := s.Try("audit", "list", "--key", "orders", "--summary")
-			return code == 0 && strings.Contains(out, "admin-token")
+			return code == 0 && strings.Contains(out, "admin token")
 		})
 
 		expect.Contains(t, "the usable keys", s.Command(0, "key", "list", "--usable"), "orders")

@@ -122,11 +122,11 @@ func (p *past) lostIssuer(one site.Issued, key *ecdsa.PrivateKey) {
 	}
 
 	const remedy = "no CRL can show it.*chancery ca revoke local --cause cessationOfOperation"
-	p.says(1, "cert revoke "+one.Serial, "1 revoked", remedy)
+	p.says(1, "cert revoke "+one.Serial, "1 certificate revoked", remedy)
 	p.says(0, "cert show "+one.Serial, "revoked")
-	p.says(1, "cert revoke "+one.Serial, "1 were already", remedy)
-	p.says(1, "cert revoke "+p.TempFile("under.pem", one.Certificate), "1 were already", remedy)
-	p.says(1, "cert revoke --cause keyCompromise "+p.TempFile("under.pem", one.Certificate), "1 revoked", remedy)
+	p.says(1, "cert revoke "+one.Serial, "1 already revoked", remedy)
+	p.says(1, "cert revoke "+p.TempFile("under.pem", one.Certificate), "1 already revoked", remedy)
+	p.says(1, "cert revoke --cause keyCompromise "+p.TempFile("under.pem", one.Certificate), "1 certificate revoked", remedy)
 
 	block, _ := pem.Decode([]byte(one.Certificate))
 	err := p.AcmeClient().RevokeCert(p.T.Context(), key, block.Bytes, acme.CRLReasonUnspecified)
@@ -135,8 +135,8 @@ func (p *past) lostIssuer(one site.Issued, key *ecdsa.PrivateKey) {
 	}
 
 	p.Decided("ca", "revoke", "local", "--cause", "cessationOfOperation", "--reason", "its key is lost")
-	p.says(0, "cert revoke "+one.Serial, "1 were already")
-	p.says(0, "cert revoke "+p.TempFile("under.pem", one.Certificate), "1 were already")
+	p.says(0, "cert revoke "+one.Serial, "1 already revoked")
+	p.says(0, "cert revoke "+p.TempFile("under.pem", one.Certificate), "1 already revoked")
 }
 
 // withOtherKey returns a copy of a signed request whose checkpoint key is not the one that the officers saw.
@@ -409,7 +409,7 @@ func (p *past) statusComes(want int, fits func(out string) bool) (out string) {
 func (p *past) follow(code int, command string) {
 	p.T.Helper()
 	p.statusComes(code, func(out string) bool {
-		return strings.HasSuffix(regexp.MustCompile(`cure: .*`).FindString(out), "chancery "+command)
+		return strings.HasSuffix(regexp.MustCompile(`fix: .*`).FindString(out), "chancery "+command)
 	})
 	p.Decided(strings.Fields(command)...)
 }

@@ -113,7 +113,8 @@ func TestWhyExplainsEachKind(whole *testing.T) {
 	t.Step("a certificate, by its file and by its serial", func() {
 		issued := must1(d.Issue(d.Client(), d.Token(), "www.example.lab"))
 		for _, by := range []string{d.TempFile("www.pem", issued.Certificate), issued.Serial} {
-			d.why(0, by, "dns:www.example.lab", "requester    api:admin-token", "address      127.0.0.1", "key          issuing")
+			d.why(0, by, "dns:www.example.lab", "requester    admin token [api:admin-token]", "address      127.0.0.1",
+				"key          issuing")
 		}
 		d.why(0, filepath.Join(d.Dir, "root.pem"), "genesis, entry 0")
 		d.why(1, "4f2a", "no certificate here has the serial")
@@ -178,7 +179,7 @@ func TestWhyExplainsEachKind(whole *testing.T) {
 			expect.Contains(t, "with --sig", d.remote(0, d.TempFile("copy", "as signed"), "--sig", lone), "it fits")
 
 			d.Check(os.WriteFile(path, []byte("changed"), 0o600))
-			d.why(1, path, "does NOT fit", "requester    api:admin-token")
+			d.why(1, path, "does NOT fit", "requester    admin token [api:admin-token]")
 		}
 	})
 

@@ -294,7 +294,7 @@ func (c cluster) createCA(state, set string) (ledger string) {
 	if code := p.Delete(); code != 0 {
 		c.t.Errorf("exit code %d", code)
 	}
-	return manual.Find(`Ledger ID +(\S+)`, out)[0]
+	return manual.Find(`Audit log ID +(\S+)`, out)[0]
 }
 
 // trust follows the manual in the second waiting pod, whose signer has never seen the CA.

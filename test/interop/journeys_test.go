@@ -412,7 +412,7 @@ func stolenKeyByCommand(d *site.Desk) {
 		}
 		d.Contains(revoke("0", "--only"), "2 other certificates have the same key", by+"1.example.lab", by+"2.example.lab")
 
-		d.Contains(revoke("1"), "2 revoked", by+"2.example.lab")
+		d.Contains(revoke("1"), "2 certificates revoked", by+"2.example.lab")
 		if n := strings.Count(d.Line().Run(0, "cert", "list", "by"+by), "keyCompromise"); n != 3 {
 			d.T.Errorf("by %s: %d of 3 are revoked", by, n)
 		}

@@ -165,8 +165,8 @@ func recordSigner(t *testing.T, archive string) {
 	status := c.Signer(0, "status")
 	c.StopSigner(syscall.SIGTERM)
 
-	c.facts.Ledger = c.find(`Ledger ID +([0-9a-f]{64})`, status)
-	c.facts.Limits = c.find(`Ceilings +([0-9a-f]{64})`, status)
+	c.facts.Ledger = c.find(`Audit log ID +([0-9a-f]{64})`, status)
+	c.facts.Limits = c.find(`Limits +([0-9a-f]{64})`, status)
 	c.facts.Recorded = c.S.Now()
 	c.Write("facts.json", string(must1(json.Marshal(c.facts))))
 

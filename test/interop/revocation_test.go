@@ -66,7 +66,7 @@ func locksTheHolderOut(whole *testing.T, s *site.Site) {
 		expect.Contains(t, "the dry run", preview, chain[2].serial())
 
 		out := c.Command(0, "cert", "revoke", c.fileOf(chain[0]), "--cause", "cessationOfOperation")
-		for _, want := range []string{"3 revoked", chain[1].serial(), chain[2].serial()} {
+		for _, want := range []string{"3 certificates revoked", chain[1].serial(), chain[2].serial()} {
 			expect.Contains(t, "cert revoke", out, want)
 		}
 		c.awaitRevoked(chain...)
@@ -181,7 +181,7 @@ func (c clients) findsEscaped(e *escaped) {
 	_, err = c.renew(e.OfRevokedAccount, "thief.example")
 	c.isRefused("the renewal for a revoked service account", err, "no longer has access")
 
-	expect.Contains(c.T, "cert revoke --escaped", c.Command(0, "cert", "revoke", "--escaped"), "3 revoked")
+	expect.Contains(c.T, "cert revoke --escaped", c.Command(0, "cert", "revoke", "--escaped"), "3 certificates revoked")
 	c.awaitRevoked(e.RenewalOfRevoked, e.PredecessorOfRevoked, e.OfCompromisedKey)
 	expect.Equal(c.T, "whether status still reports them", strings.Contains(c.status(), "--escaped"), false)
 }

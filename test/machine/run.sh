@@ -126,7 +126,7 @@ if [ "$database" = postgres ]; then
 	blocks "sh backup" backup.md | type_in
 	as_admin "chancery cert issue lost.lab.internal --out late | sed -n 's/^serial *//p' >lost"
 	blocks "sh empty-database" recovery.md | type_in
-	blocks "sh restore" recovery.md | sed "s/--ledger ID/--ledger $(sed -n 's/^ *Ledger ID *//p' "$log")/" | type_in
+	blocks "sh restore" recovery.md | sed "s/--ledger ID/--ledger $(sed -n 's/^ *Audit log ID *//p' "$log")/" | type_in
 	as_admin "sudo systemctl start chancery"
 	check "after the restore it serves" 'for i in $(seq 100); do curl -fs --cacert root.pem https://ca.lab.internal/readyz && exit 0; sleep 0.2; done; exit 1'
 	# The backup's updates follow within seconds, so they may or may not have the certificate.

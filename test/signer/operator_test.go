@@ -107,7 +107,7 @@ func foundWithOneUser(p *site.WithSigner) (ledger string) {
 	giveTokensTo(p, "nobody")
 	p.ConfigureHSMs(p.HSMs + "  backups:\n" + p.Backups + p.More)
 	program.Must(p.T, nil, "chmod", "644", p.Config)
-	ledger = digestAfter(p.T, "Ledger ID", p.Init("--designate", "far"))
+	ledger = digestAfter(p.T, "Audit log ID", p.Init("--designate", "far"))
 
 	program.Must(p.T, nil, "chown", append([]string{"root"}, must(filepath.Glob(p.TokenFile("*", "so-pin")))...)...)
 	p.Start()

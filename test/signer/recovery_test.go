@@ -106,7 +106,7 @@ func TestRecoveriesWithASigner(whole *testing.T) {
 		b.crash(2)
 		before := signerFiles(b.WithSigner)
 		said := asRoot(b.WithSigner, 0, "backup", "verify", "--ledger", b.ledger, "--key", b.key)
-		expect.Contains(t, "the rehearsal", said, "The backup HSM far has proved its keys")
+		expect.Contains(t, "the rehearsal", said, "The backup HSM far has passed the test of its keys")
 		expect.Equal(t, "the signer's files", signerFiles(b.WithSigner), before)
 	})
 
@@ -244,7 +244,7 @@ func TestSingleProceduresWithASigner(whole *testing.T) {
 		b.Reconfigure()
 
 		expect.Contains(t, "recover replace-hsms", decide([]string{"recover", "replace-hsms", "--hsm", "far", "--ledger", b.ledger}),
-			"is now HSM far")
+			"is now the active HSM far")
 		b.resume(1)
 	})
 }
@@ -260,7 +260,7 @@ func TestRestoreWithASigner(t *testing.T) {
 
 	expect.Contains(t, "the restore", b.recover(manifests), "The previous files of the signer are in")
 	b.resume(1)
-	if served := digestAfter(t, "Ledger ID", b.Signer(0, "status")); served == b.ledger {
+	if served := digestAfter(t, "Audit log ID", b.Signer(0, "status")); served == b.ledger {
 		t.Errorf("the signer still serves the predecessor, %s", served)
 	}
 }

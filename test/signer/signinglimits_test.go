@@ -127,7 +127,7 @@ func newSSHKey() ssh.PublicKey {
 // signingLimitsAtSigner returns the digest that chancery-hsm status shows. That also fails if the signer has refused anything.
 func signingLimitsAtSigner(p *site.WithSigner) string {
 	p.T.Helper()
-	return regexp.MustCompile(`(?m)^Ceilings +(\S+)$`).FindStringSubmatch(p.Signer(0, "status"))[1]
+	return regexp.MustCompile(`(?m)^Limits +(\S+)$`).FindStringSubmatch(p.Signer(0, "status"))[1]
 }
 
 // expectSigningLimitsInStep checks that the signer has exactly the signing limits that the policies need.
@@ -136,7 +136,7 @@ func expectSigningLimitsInStep(p *site.WithSigner) {
 
 	shown := p.Run(0, "hsm", "ceilings", "show")
 	expect.Contains(p.T, "hsm ceilings show", shown, "The signing limits allow what the policies need, and no more")
-	expect.Contains(p.T, "hsm ceilings show", shown, "Ceilings  "+signingLimitsAtSigner(p))
+	expect.Contains(p.T, "hsm ceilings show", shown, "Limits    "+signingLimitsAtSigner(p))
 }
 
 // stampAtOnce asks for several timestamps at the same time, so that they share batches.

@@ -6,8 +6,8 @@
 // the officers. Each command declares its permissions and completions through package command.
 //
 // A command group has the commands create, list and show, or says with cmdline.Lacks what to use instead. Where a resource has an ID, its
-// commands also take a name, through client.Listing. States and requesters are printed through cmdline.States and cmdline.Requester, which
-// give a terminal the console's words and a pipe the released words.
+// commands also take a name, through client.Listing. A list is a cmdline.Table. States and requesters are printed through
+// cmdline.States and cmdline.Requester. A terminal and a pipe get the same wording, except that a pipe gets the stored states.
 //
 // Text from the server passes through plaintext.Visible before it reaches the terminal.
 package cli

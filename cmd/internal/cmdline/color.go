@@ -6,7 +6,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"unicode/utf8"
+
+	"chancery/internal/plaintext"
 
 	"github.com/fatih/color"
 )
@@ -20,7 +21,7 @@ var stateColors = map[color.Attribute][]string{
 
 // takesColor reports whether w is a terminal whose user has not declined colours (no-color.org).
 func takesColor(w io.Writer) bool {
-	f, isFile := w.(*os.File)
+	f, isFile := destination(w).(*os.File)
 	return isFile && IsTerminal(f) && os.Getenv("NO_COLOR") == "" && TakesEscapes(f)
 }
 
@@ -37,35 +38,14 @@ func paint(state string) string {
 	return state
 }
 
-var (
-	firstWordOfState = regexp.MustCompile(`^[A-Za-z]+`)
+var firstWordOfState = regexp.MustCompile(`^[A-Za-z]+`)
 
-	// stateRow matches the row of a state in the table of one resource, and the severity at the start of a finding.
-	stateRow = regexp.MustCompile(`^(?:state {2,}(.+)|(BROKEN|WARNING) \(.*)$`)
-
-	stateHeading = regexp.MustCompile(`(?:^|  )(STATE)(?:  |$)`)
-)
-
-// paintStates colours the states in a table that is aligned already, because escape sequences would count as text in the alignment.
-func paintStates(table string) string {
-	lines := strings.Split(table, "\n")
-	column := -1 // of STATE, in characters
-	for i, line := range lines {
-		heading := stateHeading.FindStringSubmatchIndex(line)
-		row := stateRow.FindStringSubmatch(line)
-		switch {
-		case line == "":
-			column = -1
-		case heading != nil && line == strings.ToUpper(line):
-			column = utf8.RuneCountInString(line[:heading[2]])
-		case row != nil && column < 0:
-			state := row[1] + row[2]
-			lines[i] = strings.Replace(line, state, paint(state), 1)
-		case column >= 0 && utf8.RuneCountInString(line) > column:
-			letters := []rune(line)
-			state, _, _ := strings.Cut(string(letters[column:]), "  ")
-			lines[i] = string(letters[:column]) + paint(state) + string(letters[column:])[len(state):]
-		}
+// Colored returns a state, in its colour if w takes colours. It must not precede a tab, because an [Aligned] would count the escape
+// sequences as text.
+func Colored(w io.Writer, state string) plaintext.Verbatim {
+	state = plaintext.Visible(state)
+	if takesColor(w) {
+		state = paint(state)
 	}
-	return strings.Join(lines, "\n")
+	return plaintext.Verbatim(state)
 }

@@ -1,20 +1,18 @@
 package cmdline
 
 import (
-	"strings"
 	"testing"
 
 	"chancery/test/kit/expect"
 )
 
-func TestOnlyStatesAreColoured(t *testing.T) {
-	marks := strings.NewReplacer("\x1b[32m", "<green>", "\x1b[33m", "<yellow>", "\x1b[31m", "<red>", "\x1b[0m", "</>")
-	for table, want := range map[string]string{
-		"NAME     STATE     NOTE\nrévoked  valid     ok\nb        disabled  broken\n": "NAME     STATE     NOTE\n" +
-			"révoked  <green>valid</>     ok\nb        disabled  broken\n",
-		"JOB  STATE\nhsm  on hold\n\nBROKEN (hsm): failed\n": "JOB  STATE\nhsm  <yellow>on hold</>\n\n<red>BROKEN</> (hsm): failed\n",
-		"name   valid\nstate  revoked: superseded\n":         "name   valid\nstate  <red>revoked: superseded</>\n",
-	} {
-		expect.Equal(t, "the table", marks.Replace(paintStates(table)), want)
+func TestColourChangesOnlyStatesAndKeepsTheAlignment(t *testing.T) {
+	g := grid{
+		{layout{}, []cell{{text: "NAME"}, {text: "valid"}, {text: "b"}}},
+		{layout{colored: true}, []cell{{text: "STATE"}, {text: "on hold"}, {text: "disabled"}}},
+		{layout{}, []cell{{text: "ID"}, {text: "1"}, {text: "2"}}},
 	}
+
+	want := "NAME   STATE     ID\n" + "valid  \x1b[33mon hold\x1b[0m   1\n" + "b      disabled  2\n"
+	expect.Equal(t, "the table", g.aligned(true), want)
 }

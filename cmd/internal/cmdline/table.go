@@ -1,120 +1,116 @@
 package cmdline
 
 import (
-	"bytes"
+	"cmp"
 	"io"
-	"os"
 	"slices"
+	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
-	"unicode/utf8"
 
-	"golang.org/x/term"
+	"chancery/internal/plaintext"
 )
 
-// Table aligns lines whose cells are separated by tabs. On a terminal, rows below a heading in capitals are shortened to fit;
-// other output is always complete, and has its columns in the order of the releases.
-type Table struct {
-	bytes.Buffer
-	out io.Writer
+// Table declares the columns of a list of rows. On a terminal it is shortened to fit; other output is always complete.
+type Table[Row any] []Column[Row]
+
+// Column is a heading, and how a row fills the cell below it.
+type Column[Row any] struct {
+	layout
+	cell func(w io.Writer, row Row) cell
 }
 
-// NewTable returns a table that [Table.Flush] writes to out.
-func NewTable(out io.Writer) *Table { return &Table{out: out} }
+// layout says how a column behaves on a terminal.
+type layout struct {
+	heading string
+	whole   bool // never cut
+	minor   bool // left out if cutting the others is not enough
+	colored bool
+}
 
-// gap is the number of spaces between columns.
-const gap = 2
+// cell is a text that is escaped already.
+type cell struct {
+	text  string
+	short string // in place of text, if there is little room
+}
 
-// Flush writes the table.
-func (t *Table) Flush() error {
-	text := t.String()
-	t.Reset()
+func textCell(text string) cell { return cell{text: cmp.Or(plaintext.Visible(text), "-")} }
 
-	if width := terminalWidth(t.out); width > 0 {
-		text = fit(text, width, time.Now())
-	} else {
-		text = inReleasedOrder(text)
+// Text returns a column of texts, which may have come from anyone.
+func Text[Row any](heading string, text func(Row) string) Column[Row] {
+	return Column[Row]{layout{heading: heading}, func(_ io.Writer, row Row) cell { return textCell(text(row)) }}
+}
+
+// ID returns a column that users copy into commands, and that is therefore never cut.
+func ID[Row any](heading string, id func(Row) string) Column[Row] {
+	c := Text(heading, id)
+	c.whole = true
+	return c
+}
+
+// Number returns a column of whole numbers.
+func Number[Row any, N int | int64 | uint64](heading string, number func(Row) N) Column[Row] {
+	return ID(heading, func(row Row) string { return strconv.FormatInt(int64(number(row)), 10) })
+}
+
+// Time returns a column of times in UTC. The zero time is shown as the text none, or else as a dash.
+func Time[Row any](heading, none string, at func(Row) time.Time) Column[Row] {
+	return Column[Row]{layout{heading: heading}, func(_ io.Writer, row Row) cell {
+		t := at(row).UTC()
+		if t.IsZero() {
+			return textCell(none)
+		}
+
+		short := t.Format(time.DateOnly)
+		if short == time.Now().UTC().Format(time.DateOnly) {
+			short = t.Format("15:04 UTC")
+		}
+		return cell{text: t.Format(time.RFC3339), short: short}
+	}}
+}
+
+// State returns the column of a row's stored state. A terminal shows its label, in colour.
+func State[Row any](labels States, stored func(Row) string) Column[Row] {
+	return Column[Row]{layout{heading: "STATE", colored: true}, func(w io.Writer, row Row) cell {
+		return cell{text: cmp.Or(labels.Shown(w, stored(row)), "-")}
+	}}
+}
+
+// Minor returns the column as one that a narrow terminal may leave out.
+func (c Column[Row]) Minor() Column[Row] {
+	c.minor = true
+	return c
+}
+
+// Write writes the headings and the rows.
+func (t Table[Row]) Write(w io.Writer, rows []Row) error {
+	var g grid
+	for _, c := range t {
+		cells := []cell{{text: c.heading}}
+		for _, row := range rows {
+			cells = append(cells, c.cell(w, row))
+		}
+		g = append(g, filledColumn{c.layout, cells})
 	}
 
-	var aligned strings.Builder
-	w := tabwriter.NewWriter(&aligned, 0, 8, gap, ' ', 0)
-	if _, err := io.WriteString(w, text); err != nil {
-		return err
-	}
-	if err := w.Flush(); err != nil {
-		return err
+	var dropped []string
+	if width := terminalWidth(w); width > 0 {
+		g, dropped = g.fit(width)
 	}
 
-	text = aligned.String()
-	if takesColor(t.out) {
-		text = paintStates(text)
+	text := g.aligned(takesColor(w))
+	if len(dropped) > 0 {
+		text += "(no room for " + strings.ToLower(strings.Join(dropped, ", ")) + ")\n"
 	}
-	_, err := io.WriteString(t.out, text)
+	_, err := io.WriteString(w, text)
 	return err
 }
 
-// IsTerminal reports whether a person reads what is written to w. Anything else gets the released rows and words.
-func IsTerminal(w io.Writer) bool { return terminalWidth(w) > 0 }
+// Print is [Table.Write] for an [Aligned], whose Flush returns the error.
+func (t Table[Row]) Print(w io.Writer, rows []Row) { _ = t.Write(w, rows) }
 
-// TerminalWidth lets those who write to the table learn where it goes.
-func (t *Table) TerminalWidth() int { return terminalWidth(t.out) }
-
-// terminalWidth returns the number of columns, or 0 if w is not a terminal.
-func terminalWidth(w io.Writer) int {
-	if leadsTo, ok := w.(interface{ TerminalWidth() int }); ok {
-		return leadsTo.TerminalWidth()
-	}
-
-	f, ok := w.(*os.File)
-	if !ok {
-		return 0
-	}
-	width, _, _ := term.GetSize(int(f.Fd()))
-	return max(0, width)
-}
-
-func fit(text string, width int, now time.Time) string {
-	lines := strings.Split(text, "\n")
-	for first := 0; first < len(lines); first++ {
-		heading := lines[first]
-		tabs := strings.Count(heading, "\t")
-		if tabs == 0 || heading != strings.ToUpper(heading) {
-			continue
-		}
-
-		var rows grid
-		for _, line := range lines[first:] {
-			if strings.Count(line, "\t") != tabs {
-				break
-			}
-			rows = append(rows, strings.Split(line, "\t"))
-		}
-
-		dropped := rows.shorten(width, now)
-		for i, row := range rows {
-			lines[first+i] = strings.Join(row, "\t")
-		}
-
-		first += len(rows) - 1
-		if len(dropped) > 0 {
-			lines[first] += "\n(no room for " + strings.ToLower(strings.Join(dropped, ", ")) + ")"
-		}
-	}
-
-	return strings.Join(lines, "\n")
-}
-
-// grid is a heading and its rows.
-type grid [][]string
-
-// pasted are the headings of columns that users copy into commands, and that are therefore never cut.
-var pasted = []string{"NAME", "ID", "SERIAL", "ORDER", "ACCOUNT", "KID", "SERVER"}
-
-// minor are the headings of columns that give way first.
-var minor = []string{
-	"PROFILE", "REQUESTED BY", "CREATED BY", "LAST USED", "KIND", "SINCE", "SESSIONS", "IN FLIGHT", "GROUP", "ADDRESS", "SPKI SHA-256",
-}
+// gap is the number of spaces between columns.
+const gap = 2
 
 // The widths below which the first column, and any other, is not cut.
 const (
@@ -122,39 +118,41 @@ const (
 	narrowest      = 12
 )
 
-// shorten abbreviates times, cuts the widest columns, and if that is not enough drops minor ones, whose headings it returns.
-func (g grid) shorten(width int, now time.Time) (dropped []string) {
+// filledColumn has the cell of the heading, and then one for each row.
+type filledColumn struct {
+	layout
+	cells []cell
+}
+
+type grid []filledColumn
+
+// fit abbreviates times, cuts the widest columns, and if that is not enough drops minor ones, whose headings it returns.
+func (g grid) fit(width int) (_ grid, dropped []string) {
 	if _, total := g.widths(); total <= width {
-		return nil
+		return g, nil
 	}
 
-	for _, row := range g {
-		for i, cell := range row {
-			row[i] = shortTime(cell, now)
+	for _, c := range g {
+		for i, one := range c.cells {
+			c.cells[i].text = cmp.Or(one.short, one.text)
 		}
 	}
 
 	widths, fits := g.narrowed(width)
-	for column := len(widths) - 1; column > 0 && !fits; column-- {
-		if !slices.Contains(minor, g[0][column]) {
-			continue
-		}
-		dropped = slices.Insert(dropped, 0, g[0][column])
-		for i := range g {
-			g[i] = slices.Delete(g[i], column, column+1)
-		}
-		widths, fits = g.narrowed(width)
-	}
-
-	for _, row := range g {
-		for i, cell := range row {
-			if letters := []rune(cell); len(letters) > widths[i] {
-				row[i] = string(letters[:widths[i]-1]) + "…"
-			}
+	for i := len(g) - 1; i > 0 && !fits; i-- {
+		if g[i].minor {
+			dropped = slices.Insert(dropped, 0, g[i].heading)
+			g = slices.Delete(g, i, i+1)
+			widths, fits = g.narrowed(width)
 		}
 	}
 
-	return dropped
+	for i, c := range g {
+		for row, one := range c.cells {
+			c.cells[row].text = cut(one.text, widths[i])
+		}
+	}
+	return g, dropped
 }
 
 // narrowed returns the widths of the columns, as near to a total as they may come.
@@ -163,7 +161,7 @@ func (g grid) narrowed(width int) (widths []int, fits bool) {
 	for ; total > width; total-- {
 		widest := -1
 		for i, w := range widths {
-			mayCut := (w > narrowestFirst || i > 0 && w > narrowest) && !slices.Contains(pasted, g[0][i])
+			mayCut := !g[i].whole && (w > narrowestFirst || i > 0 && w > narrowest)
 			if mayCut && (widest < 0 || w >= widths[widest]) {
 				widest = i
 			}
@@ -179,55 +177,33 @@ func (g grid) narrowed(width int) (widths []int, fits bool) {
 }
 
 func (g grid) widths() (widths []int, total int) {
-	widths = make([]int, len(g[0]))
-	for _, row := range g {
-		for i, cell := range row {
-			widths[i] = max(widths[i], utf8.RuneCountInString(cell))
+	for _, c := range g {
+		widest := 0
+		for _, one := range c.cells {
+			widest = max(widest, displayWidth(one.text))
 		}
-	}
-	for _, w := range widths {
-		total += w + gap
+		widths = append(widths, widest)
+		total += widest + gap
 	}
 	return widths, total - gap
 }
 
-// shortTime returns the date of a time, or the hour if it is today. Other cells stay as they are.
-func shortTime(cell string, now time.Time) string {
-	t, err := time.Parse(time.RFC3339, cell)
-	if err != nil {
-		return cell
-	}
-	if day := t.UTC().Format(time.DateOnly); day != now.UTC().Format(time.DateOnly) {
-		return day
-	}
-	return t.UTC().Format("15:04 UTC")
-}
+func (g grid) aligned(inColor bool) string {
+	widths, _ := g.widths()
+	var out strings.Builder
+	for row := range g[0].cells {
+		padding := 0
+		for i, c := range g {
+			text := c.cells[row].text
+			out.WriteString(strings.Repeat(" ", padding))
+			padding = widths[i] + gap - displayWidth(text)
 
-// releasedOrder has, by its heading, each table whose columns were released in another order. Scripts count columns.
-var releasedOrder = map[string][]int{
-	"NAMES\tSTATE\tEXPIRES\tPROFILE\tSERIAL":                              {4, 1, 2, 3, 0},
-	"NAMES\tSTATE\tCREATED\tORDER\tPROBLEM":                               {3, 1, 2, 0, 4},
-	"CONTACT\tSTATE\tCREATED\tPROVISIONER\tGROUP\tACCOUNT":                {5, 1, 2, 3, 4, 0},
-	"LABEL\tSTATE\tEXPIRES\tPROVISIONER\tGROUP\tACCOUNTS\tKID":            {6, 1, 2, 3, 4, 5, 0},
-	"REQUEST\tSTATE\tAPPROVALS\tEXPIRES\tREQUESTED BY\tID":                {5, 1, 2, 3, 4, 0},
-	"NAME\tSTATE\tROLES\tKIND\tEXPIRES\tLAST USED\tCREATED BY\tID":        {7, 0, 3, 1, 4, 5, 6, 2},
-	"NAME\tPURPOSE\tALGORITHM\tSTATE\tVERSION\tREADY\tHSMS\tSPKI SHA-256": {0, 1, 2, 3, 5, 6, 7, 4},
-}
-
-func inReleasedOrder(text string) string {
-	lines := strings.Split(text, "\n")
-	order := releasedOrder[lines[0]]
-	for i, line := range lines {
-		cells := strings.Split(line, "\t")
-		if len(cells) != len(order) {
-			break
+			if inColor && c.colored && row > 0 {
+				text = paint(text)
+			}
+			out.WriteString(text)
 		}
-		moved := make([]string, len(cells))
-		for to, from := range order {
-			moved[to] = cells[from]
-		}
-		lines[i] = strings.Join(moved, "\t")
+		out.WriteString("\n")
 	}
-
-	return strings.Join(lines, "\n")
+	return out.String()
 }

@@ -10,48 +10,42 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// Requester names a requester of the audit log in words. A pipe gets the released words, which come from [plaintext.Requester].
-func Requester(w io.Writer, notation string) string {
-	if !IsTerminal(w) {
-		return plaintext.Visible(plaintext.Requester(notation))
-	}
+// Requester names a requester of the audit log in words.
+func Requester(notation string) string {
 	return plaintext.Visible(requesters.InWords(notation).String())
 }
 
-// RequesterOrNotation is [Requester] for output in which a pipe gets the notation of the audit log.
-func RequesterOrNotation(w io.Writer, notation string) string {
-	if !IsTerminal(w) {
-		return plaintext.Visible(notation)
-	}
-	return Requester(w, notation)
-}
-
-// RequesterWithNotation is [RequesterOrNotation] for a reader who also needs the notation, to search for it or to write a policy.
-func RequesterWithNotation(w io.Writer, notation string) string {
+// RequesterWithNotation is [Requester] for a reader who also needs the notation, to search for it or to write a policy.
+func RequesterWithNotation(notation string) string {
 	exact := plaintext.Visible(notation)
-	words := RequesterOrNotation(w, notation)
+	words := Requester(notation)
 	if words == exact {
 		return exact
 	}
 	return words + " [" + exact + "]"
 }
 
-// States has the console's words for the states of one kind of resource, by the released words that differ from them.
+// States has the console's labels for the states of one kind of resource, by the stored states that differ from them.
 type States map[string]string
 
-// Shown returns the console's word for a state. A pipe gets the released one.
-func (s States) Shown(w io.Writer, released string) string {
+// Shown returns the label of a state. A pipe gets the stored state, because programs read it.
+func (s States) Shown(w io.Writer, stored string) string {
 	if !IsTerminal(w) {
-		return plaintext.Visible(released)
+		return plaintext.Visible(stored)
 	}
-	return plaintext.Visible(cmp.Or(s[released], released))
+	return plaintext.Visible(cmp.Or(s[stored], stored))
 }
 
-// Released reads a state that somebody has typed, in either wording and any letter case.
-func (s States) Released(typed string) string {
-	for released, shown := range s {
-		if strings.EqualFold(typed, shown) {
-			return released
+// PrintRow prints the row of a resource's state to an [Aligned].
+func (s States) PrintRow(w io.Writer, stored string) {
+	plaintext.Printf(w, "state\t%s\n", Colored(w, s.Shown(w, stored)))
+}
+
+// Stored reads a state that somebody has typed, as its label or as it is stored, in any letter case.
+func (s States) Stored(typed string) string {
+	for stored, label := range s {
+		if strings.EqualFold(typed, label) {
+			return stored
 		}
 	}
 	return strings.ToLower(typed)

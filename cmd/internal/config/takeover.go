@@ -79,7 +79,7 @@ func replaceHSMSection(text, section string) string {
 		switch {
 		case strings.HasPrefix(line, "hsm:"):
 			inSection = true
-			out.WriteString(section + "\n# Before the backup token took the place of the HSMs:\n")
+			out.WriteString(section + "\n# Before the backup HSM took the place of the HSMs:\n")
 		case !isComment && !strings.HasPrefix(line, " "):
 			inSection = false
 		}

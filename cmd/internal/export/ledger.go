@@ -584,7 +584,7 @@ func (e *Snapshot) writeUserList(ctx context.Context, x folder.Tree) error {
 	}{Version: h.Base.Version, Quorum: h.Base.Quorum, Officers: append([]quorum.Officer{}, h.Base.Officers...)}
 	for _, c := range h.Changes {
 		if c.Leaf >= e.Size { // the change decided nothing before the checkpoint
-			e.LeftOut = append(e.LeftOut, fmt.Sprintf("roster %d", c.UserList.Version))
+			e.LeftOut = append(e.LeftOut, fmt.Sprintf("version %d of the list of users", c.UserList.Version))
 			break
 		}
 		out.Changes = append(out.Changes, change{c.UserList, signedApproval{c.SignedApproval.Proposal, c.SignedApproval.Votes}, c.Leaf})

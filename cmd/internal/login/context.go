@@ -109,6 +109,19 @@ type listed struct {
 	Expires  time.Time `json:"expires,omitzero"`
 }
 
+var contextTable = cmdline.Table[listed]{
+	cmdline.ID("NAME", func(c listed) string { return c.Name }),
+	cmdline.Text("CURRENT", func(c listed) string {
+		if c.Current {
+			return "*"
+		}
+		return ""
+	}),
+	cmdline.ID("SERVER", func(c listed) string { return c.Server }),
+	cmdline.Text("LOGGED IN AS", func(c listed) string { return c.Identity }),
+	cmdline.Time("EXPIRES", "", func(c listed) time.Time { return c.Expires }),
+}
+
 func listCommand() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{Use: "list", Short: "List stored logins", Example: "  context list", Args: cobra.NoArgs}
@@ -131,22 +144,7 @@ func listCommand() *cobra.Command {
 			return nil
 		}
 
-		w := cmdline.NewTable(c.OutOrStdout())
-		plaintext.Printf(w, "NAME\tCURRENT\tSERVER\tLOGGED IN AS\tEXPIRES\n")
-
-		for _, row := range rows {
-			current := ""
-			if row.Current {
-				current = "*"
-			}
-			expires := "-"
-			if !row.Expires.IsZero() {
-				expires = row.Expires.UTC().Format(time.RFC3339)
-			}
-			plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n", row.Name, current, row.Server, row.Identity, expires)
-		}
-
-		return w.Flush()
+		return contextTable.Write(c.OutOrStdout(), rows)
 	}
 
 	c.Flags().BoolVar(&asJSON, "json", false, "print the list as JSON")

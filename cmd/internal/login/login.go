@@ -125,7 +125,7 @@ func (a *attempt) run(c *cobra.Command, args []string) error {
 	}
 
 	stored := connection.Context{
-		Name: a.Context, Server: a.Server, Credential: a.Credential, Identity: plaintext.Requester(who.Requester), Expires: who.Expires,
+		Name: a.Context, Server: a.Server, Credential: a.Credential, Identity: cmdline.Requester(who.Requester), Expires: who.Expires,
 	}
 	if err := stored.Save(a.RootsPEM); err != nil {
 		return err
@@ -168,7 +168,7 @@ func (a *attempt) announce(c *cobra.Command, stored *connection.Context, who api
 }
 
 func isPersons(stored *connection.Context) bool {
-	return stored.FromBrowser() || stored.As != "" || stored.Identity == plaintext.Requester("admin-token")
+	return stored.FromBrowser() || stored.As != "" || strings.HasSuffix(stored.Identity, cmdline.Requester("admin-token"))
 }
 
 // readTokenVariables takes the token from the environment if no flag gives a credential, unless it may be for another server.

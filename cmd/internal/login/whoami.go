@@ -71,7 +71,7 @@ func Whoami(get Getter) *cobra.Command {
 			}
 
 			return plaintext.Printf(c.OutOrStdout(), "%s\nroles        %s\npermissions  %s\nserver       %s (%s)%s\n",
-				cmdline.RequesterWithNotation(c.OutOrStdout(), who.Requester), plaintext.Roles(who.Roles),
+				cmdline.RequesterWithNotation(who.Requester), plaintext.Roles(who.Roles),
 				rbac.Join(who.Permissions, " "), to.Server, to.Source, until(who.Expires))
 		},
 	}

@@ -82,7 +82,7 @@ func TestRehearsalFailures(t *testing.T) {
 
 	expectExit(t, "a failed key", site.evaluateRehearsal(&KeyProof{Failed: 1}, responding, 0), exit.Verify, "cannot restore 1")
 	expectExit(t, "an old backup", site.evaluateRehearsal(nil, nil, time.Hour), exit.Verify, "not within --max-age")
-	expectExit(t, "a foreign token", site.evaluateRehearsal(nil, responding, 0), exit.Verify, "far is not a backup token")
+	expectExit(t, "a foreign token", site.evaluateRehearsal(nil, responding, 0), exit.Verify, "far is not a backup HSM")
 }
 
 func TestWhichHSMsAreWorking(t *testing.T) {

@@ -24,7 +24,7 @@ import (
 // devBackupToken is the name of the backup HSM that chancery dev makes.
 const devBackupToken = "dev-backup"
 
-const backupReason = "Development mode prepares its backup token"
+const backupReason = "Development mode prepares its backup HSM"
 
 // devShortcuts spare an evaluator the ceremonies of production. A production server has none.
 type devShortcuts struct {

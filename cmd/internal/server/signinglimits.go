@@ -195,8 +195,8 @@ func (s *servingCA) offerSigningLimits(ctx context.Context) error {
 	}
 }
 
-const reasonForSigningLimits = "These are the ceilings that today's policies need. A signer enforces them, whatever the server asks for. " +
-	"Read docs/operating/signer.md#signing-limits before you vote."
+const reasonForSigningLimits = "These are the signing limits that today's policies need. " +
+	"A signer enforces them, whatever the server asks for. Read docs/operating/signer.md#signing-limits before you vote."
 
 func (s *servingCA) askForSigningLimits(ctx context.Context) error {
 	_, err := s.db.Setting(ctx, s.signingLimitsOfferedSetting())

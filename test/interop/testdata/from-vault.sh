@@ -10,7 +10,7 @@ decided() {
   says "waits for 2 officers" c "$@"
   id=$(sed -n 's/.*\([0-9a-f]\{16\}\) waits for 2 officers.*/\1/p' said)
   c approve sign "$id" --yes --officer officer-1 --officer-key "$SITE/officers/officer-1.pem" >/dev/null
-  c approve sign "$id" --yes --officer officer-2 --officer-key "$SITE/officers/officer-2.pem" --wait | tail -1 | grep done
+  c approve sign "$id" --yes --officer officer-2 --officer-key "$SITE/officers/officer-2.pem" --wait | grep ": done"
 }
 
 # put PATH JSON: curl starts faster than vault.

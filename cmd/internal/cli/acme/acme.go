@@ -67,7 +67,7 @@ func orderList() *cobra.Command {
 		Use: "list", Short: "Find orders, newest first", Args: command.NoArgs,
 		Example: "  chancery acme order list --state failed\n  chancery acme order list --name www.lab.example",
 		RunE: func(c *cobra.Command, _ []string) error {
-			*ask["status"] = states.Released(*ask["status"])
+			*ask["status"] = states.Stored(*ask["status"])
 			q := url.Values{}
 			for name, value := range ask {
 				if *value != "" {
@@ -76,7 +76,7 @@ func orderList() *cobra.Command {
 			}
 
 			return v.List(c, acmeapi.ListOrders, q, "orders", limit, func(w io.Writer, list acmeapi.OrderList) {
-				printOrders(w, list.Orders)
+				orderTable.Print(w, list.Orders)
 			})
 		},
 	}
@@ -90,12 +90,12 @@ func orderList() *cobra.Command {
 	return command.Needs(c, rbac.ReadCertificates)
 }
 
-func printOrders(w io.Writer, orders []acmeapi.Order) {
-	plaintext.Printf(w, "NAMES\tSTATE\tCREATED\tORDER\tPROBLEM\n")
-	for _, o := range orders {
-		plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n", client.JoinNames(o.Names), states.Shown(w, string(o.Status)),
-			o.Created, o.ID, problemText(o.Problem))
-	}
+var orderTable = cmdline.Table[acmeapi.Order]{
+	cmdline.Text("NAMES", func(o acmeapi.Order) string { return client.JoinNames(o.Names) }),
+	cmdline.State(states, func(o acmeapi.Order) string { return string(o.Status) }),
+	cmdline.Time("CREATED", "", func(o acmeapi.Order) time.Time { return o.Created }),
+	cmdline.ID("ORDER", func(o acmeapi.Order) string { return o.ID }),
+	cmdline.Text("PROBLEM", func(o acmeapi.Order) string { return problemText(o.Problem) }),
 }
 
 func orderShow() *cobra.Command {
@@ -281,7 +281,7 @@ func accountList() *cobra.Command {
 		Use: "list", Short: "List accounts, newest first", Args: command.NoArgs, Example: "  chancery acme account list --limit 500",
 		RunE: func(c *cobra.Command, _ []string) error {
 			return v.List(c, acmeapi.ListAccounts, url.Values{}, "accounts", limit, func(w io.Writer, list acmeapi.AccountList) {
-				printAccounts(w, list.Accounts)
+				accountTable.Print(w, list.Accounts)
 			})
 		},
 	}
@@ -291,12 +291,15 @@ func accountList() *cobra.Command {
 	return command.Needs(c, rbac.ReadCertificates)
 }
 
-func printAccounts(w io.Writer, accounts []acmeapi.Account) {
-	plaintext.Printf(w, "CONTACT\tSTATE\tCREATED\tPROVISIONER\tGROUP\tACCOUNT\n")
-	for _, a := range accounts {
-		contact := cmp.Or(strings.ReplaceAll(strings.Join(a.Contact, ", "), "mailto:", ""), "-")
-		plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", contact, a.Status, a.Created, a.Provisioner, a.Group, a.ID)
-	}
+var accountTable = cmdline.Table[acmeapi.Account]{
+	cmdline.Text("CONTACT", func(a acmeapi.Account) string {
+		return strings.ReplaceAll(strings.Join(a.Contact, ", "), "mailto:", "")
+	}),
+	cmdline.State(nil, func(a acmeapi.Account) string { return string(a.Status) }),
+	cmdline.Time("CREATED", "", func(a acmeapi.Account) time.Time { return a.Created }),
+	cmdline.Text("PROVISIONER", func(a acmeapi.Account) string { return a.Provisioner }),
+	cmdline.Text("GROUP", func(a acmeapi.Account) string { return a.Group }).Minor(),
+	cmdline.ID("ACCOUNT", func(a acmeapi.Account) string { return a.ID }),
 }
 
 func accountShow() *cobra.Command {
@@ -420,14 +423,6 @@ func eabCreate() *cobra.Command {
 func printNewKey(w io.Writer, b *acmeapi.Binding) {
 	plaintext.Printf(w, "kid\t%s\nkey\t%s\nuntil\t%s\n", b.KID, b.Key, b.Expires)
 
-	// The released commands install neither the root nor a timer, so a server that is set up with them alone never renews.
-	if !cmdline.IsTerminal(w) {
-		for _, line := range acme.ClientLines(b.Directory, b.KID, b.Key) {
-			plaintext.Printf(w, "\n%s\n", line)
-		}
-		return
-	}
-
 	plaintext.Printf(w, "\nGive both values to an ACME client, with the directory %s\n", b.Directory)
 	plaintext.Printf(w, "%s\n", "To keep renewing, the client also needs the root certificate and a timer. For each client, see: "+
 		doclink.Command("docs/clients/README.md"))
@@ -440,7 +435,7 @@ func eabList() *cobra.Command {
 		Use: "list", Short: "List external account keys, newest first", Args: command.NoArgs, Example: "  chancery acme eab list",
 		RunE: func(c *cobra.Command, _ []string) error {
 			return v.List(c, acmeapi.ListBindings, url.Values{}, "bindings", limit, func(w io.Writer, list acmeapi.BindingList) {
-				printBindings(w, list.Bindings)
+				bindingTable.Print(w, list.Bindings)
 			})
 		},
 	}
@@ -450,13 +445,14 @@ func eabList() *cobra.Command {
 	return command.Needs(c, rbac.ReadCertificates)
 }
 
-func printBindings(w io.Writer, bindings []acmeapi.Binding) {
-	plaintext.Printf(w, "LABEL\tSTATE\tEXPIRES\tPROVISIONER\tGROUP\tACCOUNTS\tKID\n")
-	for _, b := range bindings {
-		plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%s\n",
-			b.Label, states.Shown(w, bindingState(&b)), b.Expires,
-			b.Provisioner, b.Group, b.Accounts, b.KID)
-	}
+var bindingTable = cmdline.Table[acmeapi.Binding]{
+	cmdline.Text("LABEL", func(b acmeapi.Binding) string { return b.Label }),
+	cmdline.State(states, func(b acmeapi.Binding) string { return bindingState(&b) }),
+	cmdline.Time("EXPIRES", "", func(b acmeapi.Binding) time.Time { return b.Expires }),
+	cmdline.Text("PROVISIONER", func(b acmeapi.Binding) string { return b.Provisioner }),
+	cmdline.Text("GROUP", func(b acmeapi.Binding) string { return b.Group }).Minor(),
+	cmdline.Number("ACCOUNTS", func(b acmeapi.Binding) int { return b.Accounts }),
+	cmdline.ID("KID", func(b acmeapi.Binding) string { return b.KID }),
 }
 
 func eabShow() *cobra.Command {
@@ -484,13 +480,13 @@ func printBinding(w io.Writer, b acmeapi.Binding) {
 
 	client.Row(w, "label", b.Label)
 	client.Row(w, "kid", b.KID)
-	client.Row(w, "state", states.Shown(w, bindingState(&b)))
+	states.PrintRow(w, bindingState(&b))
 	client.Row(w, "directory", b.Directory)
 	client.Row(w, "provisioner", b.Provisioner)
 	client.Row(w, "group", b.Group)
 	client.Row(w, "accounts", fmt.Sprintf("%d, of %s allowed", b.Accounts, allowed))
 	client.Row(w, "created", b.Created.UTC().Format(time.RFC3339))
-	client.Row(w, "created by", cmdline.Requester(w, b.Creator))
+	client.Row(w, "created by", cmdline.Requester(b.Creator))
 	client.Row(w, "expires", b.Expires.UTC().Format(time.RFC3339))
 }
 

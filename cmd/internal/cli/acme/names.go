@@ -14,12 +14,12 @@ import (
 )
 
 var (
-	orders   = client.Listing[acmeapi.Order]{Noun: "order", List: acmeapi.ListOrders.Operation, Member: "orders", Print: printOrders}
+	orders   = client.Listing[acmeapi.Order]{Noun: "order", List: acmeapi.ListOrders.Operation, Member: "orders", Table: orderTable}
 	accounts = client.Listing[acmeapi.Account]{
-		Noun: "account", List: acmeapi.ListAccounts.Operation, Member: "accounts", Print: printAccounts,
+		Noun: "account", List: acmeapi.ListAccounts.Operation, Member: "accounts", Table: accountTable,
 	}
 	bindings = client.Listing[acmeapi.Binding]{
-		Noun: "external account key", List: acmeapi.ListBindings.Operation, Member: "bindings", Print: printBindings,
+		Noun: "external account key", List: acmeapi.ListBindings.Operation, Member: "bindings", Table: bindingTable,
 	}
 )
 

@@ -55,28 +55,46 @@ func provisionerList() *cobra.Command {
 	return command.Needs(c, rbac.ReadPolicies)
 }
 
+// provisionerRow has no values but the name if a newer version has written the provisioner.
+type provisionerRow struct{ name, profile, names, accounts, directory string }
+
+var provisionerTable = cmdline.Table[provisionerRow]{
+	cmdline.ID("NAME", func(r provisionerRow) string { return r.name }),
+	cmdline.Text("PROFILE", func(r provisionerRow) string { return r.profile }).Minor(),
+	cmdline.Text("NAMES", func(r provisionerRow) string { return r.names }),
+	cmdline.Text("ACCOUNTS", func(r provisionerRow) string { return r.accounts }),
+	cmdline.Text("DIRECTORY", func(r provisionerRow) string { return r.directory }),
+}
+
 func printProvisioners(w io.Writer, list []adminapi.Policy) {
-	client.Row(w, "NAME", "PROFILE", "NAMES", "ACCOUNTS", "DIRECTORY")
+	var rows []provisionerRow
 	for _, one := range list {
-		var p acme.Provisioner
-		if json.Unmarshal(one.Document, &p) != nil { // a newer version has written it
-			client.Row(w, one.Name, "", "", "", "")
-			continue
-		}
-
-		names := cmp.Or(strings.Join(p.Names.Permit, ", "), "any")
-		if p.Names.PrivateOnly {
-			names += ", if private"
-		}
-		if len(p.Names.Deny) > 0 {
-			names += ", but not " + strings.Join(p.Names.Deny, ", ")
-		}
-
-		accounts := "anyone"
-		if p.ExternalAccount {
-			accounts = "need a key"
-		}
-
-		client.Row(w, one.Name, cmp.Or(p.Profile, "tls-server"), names, accounts, acme.DirectoryURL("", one.Name))
+		rows = append(rows, rowOfProvisioner(one))
 	}
+	provisionerTable.Print(w, rows)
+}
+
+func rowOfProvisioner(policy adminapi.Policy) provisionerRow {
+	row := provisionerRow{name: policy.Name}
+	var p acme.Provisioner
+	if json.Unmarshal(policy.Document, &p) != nil {
+		return row
+	}
+
+	row.profile = cmp.Or(p.Profile, "tls-server")
+	row.directory = acme.DirectoryURL("", policy.Name)
+
+	row.names = cmp.Or(strings.Join(p.Names.Permit, ", "), "any")
+	if p.Names.PrivateOnly {
+		row.names += ", if private"
+	}
+	if len(p.Names.Deny) > 0 {
+		row.names += ", but not " + strings.Join(p.Names.Deny, ", ")
+	}
+
+	row.accounts = "anyone"
+	if p.ExternalAccount {
+		row.accounts = "need a key"
+	}
+	return row
 }

@@ -16,6 +16,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -60,6 +61,15 @@ func Command() *cobra.Command {
 	return c
 }
 
+var requestTable = cmdline.Table[*Proposal]{
+	cmdline.Text("REQUEST", func(a *Proposal) string { return a.title() }),
+	cmdline.State(nil, func(a *Proposal) string { return string(a.State) }),
+	cmdline.Text("APPROVALS", func(a *Proposal) string { return fmt.Sprintf("%d of %d", approvalCount(a.Votes), a.Quorum) }),
+	cmdline.Time("EXPIRES", "", func(a *Proposal) time.Time { return a.Expires }),
+	cmdline.Text("REQUESTED BY", func(a *Proposal) string { return cmdline.Requester(a.Requester) }).Minor(),
+	cmdline.ID("ID", func(a *Proposal) string { return a.ID }),
+}
+
 func approveList() *cobra.Command {
 	var r client.Remote
 	var state string
@@ -84,17 +94,11 @@ func approveList() *cobra.Command {
 
 			list := reply.Value
 
-			w := cmdline.NewTable(c.OutOrStdout())
-			plaintext.Printf(w, "REQUEST\tSTATE\tAPPROVALS\tEXPIRES\tREQUESTED BY\tID\n")
-
+			var rows []*Proposal
 			for _, a := range list.Approvals {
-				listed := Proposal{Approval: a, inForce: &list.Terms.UserList}
-				plaintext.Printf(w, "%s\t%s\t%d of %d\t%s\t%s\t%s\n",
-					listed.title(), a.State, approvalCount(a.Votes), a.Quorum,
-					a.Expires, cmdline.Requester(w, a.Requester), a.ID)
+				rows = append(rows, &Proposal{Approval: a, inForce: &list.Terms.UserList})
 			}
-
-			if err := w.Flush(); err != nil {
+			if err := requestTable.Write(c.OutOrStdout(), rows); err != nil {
 				return err
 			}
 

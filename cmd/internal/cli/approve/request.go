@@ -132,15 +132,13 @@ func (g *Request) Run(c *cobra.Command, action string, parameters any) error {
 	}
 
 	g.Ledger, g.ID = p.Ledger, a.ID
-	if cmdline.IsTerminal(c.ErrOrStderr()) {
-		plaintext.Printf(c.ErrOrStderr(), "You have asked to %s.\n", a.describe().Title)
-	}
 	if !g.Warned {
 		a.warn(c.Context(), c.ErrOrStderr(), &g.API)
 	}
 
-	hint := fmt.Sprintf("%s waits for %d officers, until %s. ", a.ID, a.Quorum, a.Expires.UTC().Format(time.RFC3339)) +
-		votingHint(&g.API, a) + a.waitNote()
+	hint := fmt.Sprintf("%s waits for %d officers, until %s. You have asked to %s.\n",
+		a.ID, a.Quorum, a.Expires.UTC().Format(time.RFC3339), plaintext.Visible(a.describe().Title.String()))
+	hint += votingHint(&g.API, a) + a.waitNote()
 	switch {
 	case a.State != admin.Pending: // chancery dev --approve has voted
 		return g.Await(c, a)

@@ -11,14 +11,10 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// PrintResult says that a request is done. Programs read the result as JSON, so a pipe gets that instead of rows.
+// PrintResult says that a request is done, and lists its result.
 func PrintResult(out io.Writer, id, title string, result []byte) error {
-	if !cmdline.IsTerminal(out) {
-		return plaintext.Printf(out, "%s: done, %s\n", id, string(result))
-	}
-
-	w := cmdline.NewTable(out)
-	plaintext.Printf(w, "Done: %s.\n", title)
+	w := cmdline.Align(out)
+	plaintext.Printf(w, "%s: done: %s\n", id, title)
 	for _, row := range resultRows(result) {
 		plaintext.Printf(w, "  %s\t%s\n", row[0], row[1])
 	}

@@ -26,7 +26,7 @@ func exportCommand(local Local) *cobra.Command {
 	var openings, withoutArchive bool
 	c := &cobra.Command{
 		Use: "export --out FOLDER", Short: "Export the audit log for chancery-verify, or as lines for a SIEM",
-		Example: "  chancery audit export --out ledger\n  chancery audit export --format jsonl --from 1000 --out -",
+		Example: "  chancery audit export --out audit-log\n  chancery audit export --format jsonl --from 1000 --out -",
 		Long: "Reads a snapshot of the database, even while the server is running, and writes the entries up to the newest\n" +
 			"signed checkpoint to FOLDER in the layout of C2SP tlog-tiles, with certificates, CRLs and officers' public\n" +
 			"keys, so that chancery-verify can check them elsewhere. An export that was interrupted, or an older one, is\n" +

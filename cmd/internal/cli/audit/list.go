@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json/v2"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -154,7 +153,7 @@ func (l *listFlags) search(c *cobra.Command, source eventSource) error {
 	if l.asJSON {
 		return plaintext.PrintJSON(c.OutOrStdout(), all)
 	}
-	if err := printEvents(c.OutOrStdout(), all.Events); err != nil {
+	if err := eventTable.Write(c.OutOrStdout(), all.Events); err != nil {
 		return err
 	}
 	if all.More {
@@ -163,27 +162,29 @@ func (l *listFlags) search(c *cobra.Command, source eventSource) error {
 	return nil
 }
 
-func printEvents(out io.Writer, events []whyapi.Event) error {
-	cell := func(values ...string) string { return plaintext.Visible(cmp.Or(strings.Join(values, ", "), "-")) }
+var eventTable = cmdline.Table[whyapi.Event]{
+	cmdline.Number("ENTRY", func(e whyapi.Event) uint64 { return e.Index }),
+	cmdline.Time("TIME", "", func(e whyapi.Event) time.Time {
+		at, _ := time.Parse(time.RFC3339, e.Time) // an unreadable entry has no time
+		return at
+	}),
+	cmdline.Text("OPERATION", func(e whyapi.Event) string { return e.Op }),
+	cmdline.Text("OUTCOME", func(e whyapi.Event) string { return cmp.Or(e.Outcome, e.Kind) }),
+	cmdline.Text("ACTOR", func(e whyapi.Event) string { return strings.Join(e.Names.Actors, ", ") }),
+	cmdline.Text("KEY", func(e whyapi.Event) string { return e.Names.Key }),
+	cmdline.Text("NAMES", namesOf),
+	cmdline.Text("REASON", func(e whyapi.Event) string { return strings.Join(reasonOf(e), ", ") }),
+}
 
-	w := cmdline.NewTable(out)
-	plaintext.Printf(w, "ENTRY\tTIME\tOPERATION\tOUTCOME\tACTOR\tKEY\tNAMES\tREASON\n")
-	for _, e := range events {
-		names := append(e.Names.Certificate, e.Personal["asked"]...)
-		names = append(names, e.Personal["address"]...)
-		if e.Names.Erased {
-			names = append(names, "(erased)")
-		}
-		if e.Names.Incomplete {
-			names = append(names, "(names unreadable)")
-		}
-
-		at, _ := time.Parse(time.RFC3339, e.Time) // the zero time is shown for an unreadable entry too
-		plaintext.Printf(w, "%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
-			e.Index, at.Format(time.RFC3339), cell(e.Op), cell(cmp.Or(e.Outcome, e.Kind)),
-			cell(e.Names.Actors...), cell(e.Names.Key), cell(names...), cell(reasonOf(e)...))
+func namesOf(e whyapi.Event) string {
+	names := slices.Concat(e.Names.Certificate, e.Personal["asked"], e.Personal["address"])
+	if e.Names.Erased {
+		names = append(names, "(erased)")
 	}
-	return w.Flush()
+	if e.Names.Incomplete {
+		names = append(names, "(names unreadable)")
+	}
+	return strings.Join(names, ", ")
 }
 
 // reasonOf returns the reason of an entry. For a revocation, that is the cause and the requester's comment.

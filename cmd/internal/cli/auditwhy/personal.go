@@ -67,7 +67,7 @@ func (u *provedUse) callerInBatch() (caller, error) {
 }
 
 func (c caller) rows(t *table) {
-	t.row("requester", "%s", cmdline.RequesterWithNotation(t.out, c.Requester))
+	t.row("requester", "%s", cmdline.RequesterWithNotation(c.Requester))
 	for _, p := range c.Personal {
 		t.row(p.Name, "%s", p)
 	}

@@ -14,7 +14,6 @@ import (
 
 	"chancery/api/whyapi"
 	"chancery/audit"
-	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/provenance/record"
 )
 
@@ -217,18 +216,9 @@ func (k keyUse) memberRow(t *table, member string) {
 		asked = "asked once"
 	}
 
-	label := "member"
-	atTerminal := cmdline.IsTerminal(t.out)
-	if atTerminal {
-		label = "HSM"
+	if k.Position != nil {
+		t.row("HSM", "%s, %s in all for the uses that entry %d records together", member, asked, k.Intent)
+		return
 	}
-
-	switch {
-	case k.Position != nil:
-		t.row(label, "%s, %s in all for the uses that entry %d records together", member, asked, k.Intent)
-	case atTerminal:
-		t.row(label, "%s, %s to sign", member, asked)
-	default:
-		t.row(label, "%s, %d signing attempts", member, attempts)
-	}
+	t.row("HSM", "%s, %s to sign", member, asked)
 }

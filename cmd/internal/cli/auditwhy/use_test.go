@@ -15,8 +15,8 @@ func TestAttemptsOfABatchAreNotGivenToOneUse(t *testing.T) {
 		return rows.String()
 	}
 
-	expect.Equal(t, "the released row", row(), "member       beta, 2 signing attempts\n")
+	expect.Equal(t, "the row of one use", row(), "HSM          beta, asked 2 times to sign\n")
 
 	use.Position = new(0)
-	expect.Equal(t, "the row of a batch", row(), "member       beta, asked 2 times in all for the uses that entry 57 records together\n")
+	expect.Equal(t, "the row of a batch", row(), "HSM          beta, asked 2 times in all for the uses that entry 57 records together\n")
 }

@@ -327,6 +327,20 @@ func issuerState(i *api.Issuer) string {
 	return "good"
 }
 
+// caRow is an issuer, or a subordinate CA whose key is elsewhere.
+type caRow struct {
+	name, signedBy, state, subject string
+	expires                        time.Time
+}
+
+var caTable = cmdline.Table[caRow]{
+	cmdline.ID("NAME", func(r caRow) string { return r.name }),
+	cmdline.Text("SIGNED BY", func(r caRow) string { return r.signedBy }),
+	cmdline.State(states, func(r caRow) string { return r.state }),
+	cmdline.Time("EXPIRES", "", func(r caRow) time.Time { return r.expires }),
+	cmdline.Text("SUBJECT", func(r caRow) string { return r.subject }),
+}
+
 func caListCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "list",
@@ -335,18 +349,17 @@ func caListCommand() *cobra.Command {
 	}
 
 	return client.ListCommand(c, api.ListIssuers, func(w io.Writer, h api.IssuerList) {
-		plaintext.Printf(w, "NAME\tSIGNED BY\tSTATE\tEXPIRES\tSUBJECT\n")
+		var rows []caRow
 		for _, i := range h.Issuers {
 			subject, signedBy := namesOf(&i)
-			plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n", i.Name, signedBy,
-				states.Shown(w, issuerState(&i)), cmp.Or(i.ChainEnds, i.NotAfter).Format(time.RFC3339), subject)
+			rows = append(rows, caRow{i.Name, signedBy, issuerState(&i), subject, cmp.Or(i.ChainEnds, i.NotAfter)})
 			for _, s := range i.Subordinates {
 				if !s.Renewed || time.Now().Before(s.NotAfter) {
-					plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n", s.Name, i.Name,
-						subordinateState(s), s.NotAfter.Format(time.RFC3339), s.Subject)
+					rows = append(rows, caRow{s.Name, i.Name, subordinateState(s), s.Subject, s.NotAfter})
 				}
 			}
 		}
+		caTable.Print(w, rows)
 	})
 }
 
@@ -437,8 +450,9 @@ func printIssuer(w io.Writer, i *api.Issuer) {
 		permit, deny = certprofile.WithoutImplied(certpath.Rules(cert))
 	}
 
+	client.Row(w, "name", i.Name)
+	states.PrintRow(w, issuerState(i))
 	for _, line := range [][2]string{
-		{"name", i.Name}, {"state", states.Shown(w, issuerState(i))},
 		{"signed by", signedBy}, {"subject", subject}, {"serial", i.Serial},
 		{"SHA-256", i.SHA256}, {"key", i.Key}, {"valid until", i.NotAfter.Format(time.RFC3339)}, {"chain ends", chainEnds},
 		{"only names", strings.Join(permit, ", ")}, {"no names", strings.Join(deny, ", ")}, {"OCSP key", i.OCSPKey},

@@ -246,7 +246,7 @@ func printDrill(w io.Writer, d *firedrill.Report, entry uint64) {
 	plaintext.Printf(w, "issuer\t%s, to be replaced by %s\n", d.Issuer, d.Successor)
 	plaintext.Printf(w, "certificates in use\t%d\n", t.Certificates)
 	plaintext.Printf(w, "renew automatically\t%d\n", t.Renewing)
-	plaintext.Printf(w, "need somebody\t%d\n", t.Waiting)
+	plaintext.Printf(w, "renew manually\t%d\n", t.Waiting)
 
 	for _, p := range t.People[:min(len(t.People), 10)] {
 		plaintext.Printf(w, "\t%d\t%s\n", p.Certificates, p.What)
@@ -260,5 +260,5 @@ func printDrill(w io.Writer, d *firedrill.Report, entry uint64) {
 		plaintext.Printf(w, "time\t%s to sign at %.1f a second; waves: %d, each of %s\n",
 			time.Duration(d.Pace.Signing)*time.Second, d.Pace.PerSecond, d.Pace.Waves, time.Duration(d.Pace.Every)*time.Second)
 	}
-	plaintext.Printf(w, "ledger entry\t%d\n", entry)
+	plaintext.Printf(w, "audit log entry\t%d\n", entry)
 }

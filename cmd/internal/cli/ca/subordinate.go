@@ -17,6 +17,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/ceremony"
+	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
@@ -63,8 +64,10 @@ func subordinateState(s api.Subordinate) string {
 
 func printSubordinate(w io.Writer, all []subordinate) {
 	s := all[0]
+	client.Row(w, "name", s.Name)
+	states.PrintRow(w, subordinateState(s.Subordinate))
 	for _, line := range [][2]string{
-		{"name", s.Name}, {"state", subordinateState(s.Subordinate)}, {"signed by", s.Parent}, {"subject", s.Subject}, {"serial", s.Serial},
+		{"signed by", s.Parent}, {"subject", s.Subject}, {"serial", s.Serial},
 		{"valid until", s.NotAfter.Format(time.RFC3339)}, {"CAs below", fmt.Sprint(s.PathLen)},
 		{"only names", strings.Join(s.Permit, ", ")}, {"no names", strings.Join(s.Deny, ", ")},
 		{"note", "its key is elsewhere, so what it signs is not in the audit log"},

@@ -89,7 +89,7 @@ func certListCommand() *cobra.Command {
 				return err
 			}
 
-			err = v.Print(c, reply, func(w io.Writer, list api.CertificatePage) { printList(w, list.Certificates) })
+			err = v.Print(c, reply, func(w io.Writer, list api.CertificatePage) { certificateTable.Print(w, list.Certificates) })
 			if err != nil || !more || v.JSON {
 				return err
 			}
@@ -107,13 +107,12 @@ func certListCommand() *cobra.Command {
 	return command.Needs(c, rbac.ReadCertificates)
 }
 
-func printList(w io.Writer, certificates []api.Summary) {
-	plaintext.Printf(w, "NAMES\tSTATE\tEXPIRES\tPROFILE\tSERIAL\n")
-	for _, f := range certificates {
-		plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n",
-			client.Whose(f), states.Shown(w, certificateState(&api.CertificateDetail{Summary: f})),
-			f.NotAfter, f.Profile, f.Serial)
-	}
+var certificateTable = cmdline.Table[api.Summary]{
+	cmdline.Text("NAMES", client.Whose),
+	cmdline.State(states, func(f api.Summary) string { return certificateState(&api.CertificateDetail{Summary: f}) }),
+	cmdline.Time("EXPIRES", "", func(f api.Summary) time.Time { return f.NotAfter }),
+	cmdline.Text("PROFILE", func(f api.Summary) string { return f.Profile }).Minor(),
+	cmdline.ID("SERIAL", func(f api.Summary) string { return f.Serial }),
 }
 
 // newest is the order of the API.

@@ -221,9 +221,11 @@ func printCompromise(w io.Writer, r *api.CompromiseImpact) {
 		when = " since " + r.Since.UTC().Format(time.RFC3339)
 	}
 
-	printVersions(w, r.Versions)
+	if len(r.Versions) > 0 {
+		versionTable.Print(w, r.Versions)
+	}
 	plaintext.Printf(w, "Certificates that the key could use%s: %d\n", when, len(r.Certificates))
-	table := cmdline.NewTable(w)
+	table := cmdline.Align(w)
 	for _, c := range r.Certificates[:min(len(r.Certificates), listedAsText)] {
 		client.Row(table, "  "+c.Serial, c.Issuer, "until "+c.NotAfter.UTC().Format(time.DateOnly), stateOf(c), client.Whose(c))
 	}
@@ -255,29 +257,23 @@ func stateOf(c api.Summary) string {
 
 // printUses lists signatures. The server knows the name of a file only if it was uploaded, so that column is often left out.
 func printUses(w io.Writer, uses []api.KeyUse) {
-	named := slices.ContainsFunc(uses, func(one api.KeyUse) bool { return one.File != "" })
-	table := cmdline.NewTable(w)
-	row := func(at, entry, requester, file, hash string) {
-		if named {
-			client.Row(table, at, entry, requester, file, hash)
-		} else {
-			client.Row(table, at, entry, requester, hash)
-		}
+	table := cmdline.Table[api.KeyUse]{
+		cmdline.Time("TIME", "", func(u api.KeyUse) time.Time { return u.At }),
+		cmdline.Number("ENTRY", func(u api.KeyUse) uint64 { return u.Entry }),
+		cmdline.Text("FOR", func(u api.KeyUse) string { return cmdline.Requester(u.Requester) }),
 	}
-
-	row("TIME", "ENTRY", "FOR", "FILE", "SHA-256")
-	for _, one := range uses {
-		row(one.At.UTC().Format(time.RFC3339), strconv.FormatUint(one.Entry, 10),
-			cmdline.RequesterOrNotation(table, one.Requester), one.File, one.SHA256)
+	if slices.ContainsFunc(uses, func(u api.KeyUse) bool { return u.File != "" }) {
+		table = append(table, cmdline.Text("FILE", func(u api.KeyUse) string { return u.File }))
 	}
-	table.Flush()
+	table = append(table, cmdline.Text("SHA-256", func(u api.KeyUse) string { return u.SHA256 }))
+	table.Print(w, uses)
 }
 
 func printSigned(w io.Writer, s *api.KeySigned, when string) {
 	plaintext.Printf(w, "Signatures%s: %d\n", when, s.Total)
-	table := cmdline.NewTable(w)
+	table := cmdline.Align(w)
 	for _, r := range s.Requesters[:min(len(s.Requesters), listedAsText)] {
-		client.Row(table, "  "+strconv.Itoa(r.Signatures), "for "+cmdline.RequesterOrNotation(w, r.Requester))
+		client.Row(table, "  "+strconv.Itoa(r.Signatures), "for "+cmdline.Requester(r.Requester))
 	}
 	table.Flush()
 

@@ -78,8 +78,8 @@ func revokeAgainst(t *testing.T, previewStatus int, args ...string) (stdout, std
 func TestSinceListsAndThenRevokes(t *testing.T) {
 	stdout, stderr, requests, err := revokeAgainst(t, http.StatusOK, "--list", "-", "--cause", "keyCompromise", "--since", "2026-01-31")
 	expect.Outcome(t, "cert revoke", err, "")
-	expect.Equal(t, "standard output", stdout, "1 revoked, 0 were already, 0 could not be\n")
-	expect.Contains(t, "standard error", stderr, "for machine:ci")
+	expect.Equal(t, "standard output", stdout, "1 certificate revoked.\n")
+	expect.Contains(t, "standard error", stderr, "for ci (service account)")
 	if strings.Contains(stderr, "\x1b") {
 		t.Errorf("a file name reaches the terminal unescaped: %q", stderr)
 	}
@@ -97,7 +97,7 @@ func TestFailedListingDoesNotKeepAKeyValid(t *testing.T) {
 	stdout, stderr, _, err := revokeAgainst(t, http.StatusInternalServerError, "4f2a", "--cause", "keyCompromise", "--since", "36h")
 	expect.Outcome(t, "cert revoke", err, "")
 	expect.Contains(t, "standard error", stderr, "warning: cannot list")
-	expect.Contains(t, "standard output", stdout, "1 revoked")
+	expect.Contains(t, "standard output", stdout, "1 certificate revoked")
 }
 
 func TestCauseInAnyLetterCase(t *testing.T) {

@@ -12,7 +12,6 @@ import (
 
 	"chancery/api"
 	"chancery/ca"
-	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cmdline"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
@@ -67,31 +66,26 @@ func (v *revoker) revokeVersion(c *cobra.Command, version api.CompromiseVersion,
 	return v.post(c, api.BulkRequest{Serials: serials, SameKey: true}, sum)
 }
 
-func printVersions(w io.Writer, versions []api.CompromiseVersion) {
-	if len(versions) == 0 {
-		return
-	}
-
-	table := cmdline.NewTable(w)
-	client.Row(table, "VERSION", "SIGNATURES", "ACTION", "CERTIFICATE")
-	for _, version := range versions {
-		signatures := strconv.Itoa(version.Signatures)
-		if version.Unsearched {
-			signatures = "unknown"
+var versionTable = cmdline.Table[api.CompromiseVersion]{
+	cmdline.Text("VERSION", func(v api.CompromiseVersion) string { return v.Name }),
+	cmdline.Text("SIGNATURES", func(v api.CompromiseVersion) string {
+		if v.Unsearched {
+			return "unknown"
 		}
-
-		action := "leave"
-		if version.Covered {
-			action = "revoke"
+		return strconv.Itoa(v.Signatures)
+	}),
+	cmdline.Text("ACTION", func(v api.CompromiseVersion) string {
+		if v.Covered {
+			return "revoke"
 		}
-
-		serial := ""
-		if n := len(version.Serials); n > 0 {
-			serial = version.Serials[n-1]
+		return "leave"
+	}),
+	cmdline.ID("CERTIFICATE", func(v api.CompromiseVersion) string {
+		if len(v.Serials) == 0 {
+			return ""
 		}
-		client.Row(table, version.Name, signatures, action, serial)
-	}
-	table.Flush()
+		return v.Serials[len(v.Serials)-1]
+	}),
 }
 
 // warnOfOtherVersions names the versions whose signatures a revocation by certificate or by public key does not reach.

@@ -18,11 +18,11 @@ import (
 	"chancery/ca/endpoint"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/internal/certfile"
 	"chancery/internal/egress"
 	"chancery/internal/exit"
 	"chancery/internal/interrupt"
-	"chancery/internal/plaintext"
 	"chancery/internal/serial"
 )
 
@@ -142,26 +142,34 @@ func printFindings(c *cobra.Command, v *client.View, found []endpoint.Finding) e
 		}
 	}
 
-	err := v.PrintItem(c, map[string]any{"endpoints": reports}, func(w io.Writer) {
-		plaintext.Printf(w, "ENDPOINT\tSTATUS\tOURS\tEXPIRES\tPRESENTS\n")
-		for _, r := range reports {
-			ours, ends, what := "no", r.NotAfter.Format(time.RFC3339), strings.Join(r.Names, " ")+" from "+r.Issuer
-			if r.Ours {
-				ours = "yes"
-			}
-
-			if r.Status == endpoint.Unreachable {
-				ours, ends, what = "-", "-", r.Problem
-			} else if r.Problem != "" {
-				what = strings.Join(r.Names, " ") + ": " + r.Problem
-			}
-
-			plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n", r.Endpoint, r.Status, ours, ends, what)
-		}
-	})
+	err := v.PrintItem(c, map[string]any{"endpoints": reports}, func(w io.Writer) { endpointTable.Print(w, reports) })
 	if err == nil && broken > 0 {
 		err = fmt.Errorf("clients of %d of %d endpoints would fail", broken, len(found))
 	}
 
 	return err
+}
+
+var endpointTable = cmdline.Table[endpointReport]{
+	cmdline.Text("ENDPOINT", func(r endpointReport) string { return r.Endpoint }),
+	cmdline.Text("STATUS", func(r endpointReport) string { return string(r.Status) }),
+	cmdline.Text("OURS", func(r endpointReport) string {
+		switch {
+		case r.Status == endpoint.Unreachable:
+			return ""
+		case r.Ours:
+			return "yes"
+		}
+		return "no"
+	}),
+	cmdline.Time("EXPIRES", "", func(r endpointReport) time.Time { return r.NotAfter }),
+	cmdline.Text("PRESENTS", func(r endpointReport) string {
+		switch {
+		case r.Status == endpoint.Unreachable:
+			return r.Problem
+		case r.Problem != "":
+			return strings.Join(r.Names, " ") + ": " + r.Problem
+		}
+		return strings.Join(r.Names, " ") + " from " + r.Issuer
+	}),
 }

@@ -133,7 +133,7 @@ func (is *issuance) run(c *cobra.Command, names []string) error {
 	if err != nil {
 		return err
 	}
-	defer is.printWarnings(c) // last, for scripts that read the first line of both streams
+	defer is.printWarnings(c)
 
 	serial, err := is.issuedSerial(c, raw)
 	if err != nil {

@@ -65,7 +65,8 @@ func (s Selection) Serial(c *cobra.Command, r *client.Remote, word string) (stri
 		return client.PlainSerial(word)
 	}
 
-	listing := client.Listing[api.Summary]{Noun: s.noun, List: api.ListCertificates.Operation, Member: "certificates", Print: printList}
+	listing := client.Listing[api.Summary]{Noun: s.noun, List: api.ListCertificates.Operation, Member: "certificates",
+		Table: certificateTable}
 	found, err := listing.Find(c, r, url.Values{"q": {`"` + word + `"`}}, func(one api.Summary) bool {
 		return hasName(one, word) && s.admits(one)
 	})

@@ -51,10 +51,7 @@ func (v *revocationView) print(w io.Writer, asJSON bool) error {
 		if v.held {
 			done = "put on hold"
 		}
-		if cmdline.IsTerminal(w) {
-			return plaintext.Printf(w, "%s.\n", v.sentence(done))
-		}
-		return plaintext.Printf(w, "%d %s, %d were already, %d could not be\n", v.Revoked, done, v.Already, len(v.Failed)+v.refused)
+		return plaintext.Printf(w, "%s.\n", v.sentence(done))
 	}
 
 	out := struct {

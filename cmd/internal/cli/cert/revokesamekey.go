@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"chancery/api"
-	"chancery/cmd/internal/cmdline"
 	"chancery/internal/plaintext"
 	"chancery/internal/serial"
 )
@@ -40,7 +39,7 @@ func printSameKey(w io.Writer, list []api.Summary) {
 		return
 	}
 
-	if len(list) == 1 && cmdline.IsTerminal(w) {
+	if len(list) == 1 {
 		plaintext.Printf(w, "1 other certificate has the same key and is still valid:\n")
 	} else {
 		plaintext.Printf(w, "%d other certificates have the same key and are still valid:\n", len(list))

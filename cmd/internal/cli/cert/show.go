@@ -89,26 +89,23 @@ func printDetail(w io.Writer, f api.CertificateDetail) {
 		entry = "no entry: another CA issued it before its issuer was adopted"
 	}
 
+	client.Row(w, "serial", f.Serial)
+	states.PrintRow(w, certificateState(&f))
 	printRows(w, []row{
-		{"serial", f.Serial}, {"state", states.Shown(w, certificateState(&f))},
 		{"compromised", timestamp(cmp.Or(f.Revoked, &api.Revocation{}).Since)},
 		{"subject", subjectIn(f.Certificate)},
 		{"names", client.Whose(f.Summary)}, {"issuer", f.Issuer}, {"profile", f.Profile},
-		{"requester", cmdline.Requester(w, f.Requester)},
+		{"requester", cmdline.RequesterWithNotation(f.Requester)},
 		{"valid from", timestamp(f.NotBefore)}, {"valid until", f.NotAfter.UTC().Format(time.RFC3339)},
 		{"renews", *cmp.Or(f.Renews, none)}, {"renewed by", *cmp.Or(f.RenewedBy, none)},
 	})
 
-	if cmdline.IsTerminal(w) {
-		if block, _ := pem.Decode([]byte(f.Certificate)); block != nil {
-			if cert, err := certfile.Parse(block.Bytes); err == nil {
-				printRows(w, keyRows(cert))
-			}
+	if block, _ := pem.Decode([]byte(f.Certificate)); block != nil {
+		if cert, err := certfile.Parse(block.Bytes); err == nil {
+			printRows(w, keyRows(cert))
 		}
-		printRows(w, []row{{"audit log", entry}})
-	} else {
-		printRows(w, []row{{"ledger", entry}}) // as released, for scripts
 	}
+	client.Row(w, "audit log", entry)
 
 	for line := range strings.Lines(f.Certificate) {
 		plaintext.Printf(w, "%s\n", strings.TrimSpace(line))
@@ -161,7 +158,7 @@ func showFileAlone(c *cobra.Command, word string, failure error) error {
 		names = append(names, uri.String())
 	}
 
-	w := cmdline.NewTable(c.OutOrStdout())
+	w := cmdline.Align(c.OutOrStdout())
 	printRows(w, []row{
 		{"serial", serial.Number{Octets: cert.SerialNumber.Bytes()}.String()}, {"subject", cert.Subject.String()},
 		{"names", strings.Join(names, " ")}, {"issuer", cert.Issuer.String()},

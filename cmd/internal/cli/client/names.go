@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/url"
 	"regexp"
 	"slices"
@@ -22,7 +21,7 @@ type Listing[T any] struct {
 	Noun   string // as in "there is no ACME order for www.example"
 	List   api.Operation
 	Member string // of the response that holds the items
-	Print  func(w io.Writer, items []T)
+	Table  cmdline.Table[T]
 }
 
 // maxSearched bounds the items that are read to find a name.
@@ -65,9 +64,7 @@ func (l Listing[T]) Choose(c *cobra.Command, name string, found []T) (none T, _ 
 	}
 
 	const maxListed = 20
-	table := cmdline.NewTable(c.ErrOrStderr())
-	l.Print(table, found[:min(len(found), maxListed)])
-	if err := table.Flush(); err != nil {
+	if err := l.Table.Write(c.ErrOrStderr(), found[:min(len(found), maxListed)]); err != nil {
 		return none, err
 	}
 

@@ -8,7 +8,7 @@ import (
 	"chancery/internal/plaintext"
 )
 
-// Row writes the cells of a table, which may have come from anyone.
+// Row writes a label and its values to a [cmdline.Aligned]. They may have come from anyone.
 func Row(w io.Writer, cells ...string) {
 	for i, cell := range cells {
 		cells[i] = cmp.Or(plaintext.Visible(cell), "-")

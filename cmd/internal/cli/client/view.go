@@ -47,7 +47,7 @@ func (v *View) Print[Out any](c *cobra.Command, reply Reply[Out], table func(io.
 		return command.PrintJSON(c.OutOrStdout(), reply.JSON)
 	}
 
-	w := cmdline.NewTable(c.OutOrStdout())
+	w := cmdline.Align(c.OutOrStdout())
 	table(w, reply.Value)
 	return w.Flush()
 }

@@ -48,7 +48,7 @@ func (o *connection) printLines(c *cobra.Command, id string) error {
 			command.Program())
 	}
 
-	// A terminal gets a single snippet to paste. A pipe gets everything, as in released versions.
+	// A terminal gets a single snippet to paste. A file or a pager gets all of them.
 	shown := setup.Snippets
 	forPerson := cmdline.IsTerminal(c.OutOrStdout())
 	if forPerson && !o.all {

@@ -92,7 +92,7 @@ func invitationsCommand() *cobra.Command {
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		return v.List(c, api.ListInvitations, url.Values{}, "invitations", limit, func(w io.Writer, list api.InvitationList) {
-			printInvitations(w, list.Invitations)
+			invitationTable.Print(w, list.Invitations)
 		})
 	}
 
@@ -103,12 +103,14 @@ func invitationsCommand() *cobra.Command {
 
 var states = cmdline.States{devices.Open: "not used yet", "orphaned": "creator has no access"}
 
-func printInvitations(w io.Writer, invitations []api.Invitation) {
-	client.Row(w, "NAMES", "STATE", "EXPIRES", "PROVISIONER", "INVITED BY", "ID", "CERTIFICATE")
-	for _, i := range invitations {
-		client.Row(w, strings.Join(i.Names, ", "), states.Shown(w, i.State), i.Expires.UTC().Format(time.RFC3339), i.Provisioner,
-			cmdline.Requester(w, i.Inviter), i.ID, i.Serial)
-	}
+var invitationTable = cmdline.Table[api.Invitation]{
+	cmdline.Text("NAMES", func(i api.Invitation) string { return strings.Join(i.Names, ", ") }),
+	cmdline.State(states, func(i api.Invitation) string { return i.State }),
+	cmdline.Time("EXPIRES", "", func(i api.Invitation) time.Time { return i.Expires }),
+	cmdline.Text("PROVISIONER", func(i api.Invitation) string { return i.Provisioner }),
+	cmdline.Text("INVITED BY", func(i api.Invitation) string { return cmdline.Requester(i.Inviter) }),
+	cmdline.ID("ID", func(i api.Invitation) string { return i.ID }),
+	cmdline.Text("CERTIFICATE", func(i api.Invitation) string { return i.Serial }),
 }
 
 func revokeCommand() *cobra.Command {
@@ -146,7 +148,7 @@ func invitationID(c *cobra.Command, r *client.Remote, name string) (string, erro
 	}
 
 	listing := client.Listing[api.Invitation]{
-		Noun: "invitation", List: api.ListInvitations.Operation, Member: "invitations", Print: printInvitations,
+		Noun: "invitation", List: api.ListInvitations.Operation, Member: "invitations", Table: invitationTable,
 	}
 	invitation, err := listing.Only(c, r, name, url.Values{}, func(i api.Invitation) bool {
 		return slices.ContainsFunc(i.Names, isMeant)
@@ -165,16 +167,21 @@ func retireCommand() *cobra.Command {
 	})
 }
 
+var provisionerTable = cmdline.Table[api.DeviceProvisioner]{
+	cmdline.Text("PROVISIONER", func(p api.DeviceProvisioner) string { return p.Name }),
+	cmdline.Text("PROFILE", func(p api.DeviceProvisioner) string { return p.Profile }).Minor(),
+	cmdline.Text("NAMES", func(p api.DeviceProvisioner) string { return strings.Join(p.Names, ", ") }),
+	cmdline.Text("EST URL", func(p api.DeviceProvisioner) string { return p.ESTURL }),
+	cmdline.Text("SCEP URL", func(p api.DeviceProvisioner) string { return p.SCEPURL }),
+}
+
 func listCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "list", Short: "List the EST and SCEP provisioners, with their URLs", Example: "  chancery enrol list",
 	}
 
 	return client.ListCommand(c, api.ListDeviceProvisioners, func(w io.Writer, list api.DeviceProvisionerList) {
-		client.Row(w, "PROVISIONER", "PROFILE", "NAMES", "EST URL", "SCEP URL")
-		for _, p := range list.Provisioners {
-			client.Row(w, p.Name, p.Profile, strings.Join(p.Names, ", "), p.ESTURL, p.SCEPURL)
-		}
+		provisionerTable.Print(w, list.Provisioners)
 	})
 }
 
@@ -207,7 +214,7 @@ func printProvisioner(w io.Writer, p api.DeviceProvisioner) {
 	client.Row(w, "EST URL", p.ESTURL)
 	client.Row(w, "SCEP URL", p.SCEPURL)
 	for _, requester := range p.Requesters {
-		client.Row(w, "admits", cmdline.RequesterWithNotation(w, requester))
+		client.Row(w, "admits", cmdline.RequesterWithNotation(requester))
 	}
 	if !p.BuiltIn {
 		client.Row(w, "all settings", "chancery policy show "+devices.PolicyKind+" "+p.Name)

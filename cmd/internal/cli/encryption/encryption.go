@@ -50,6 +50,31 @@ func findEncryptionKey(ctx context.Context, r *client.Remote, name string) (kms.
 	return kms.Description{}, cmp.Or(err, unknown)
 }
 
+var eventTable = cmdline.Table[kms.Event]{
+	cmdline.Time("TIME", "", func(e kms.Event) time.Time { return e.Time }),
+	cmdline.Text("ACTION", func(e kms.Event) string { return key.ActionWord(e.Action) }),
+	cmdline.Text("OUTCOME", func(e kms.Event) string { return e.Outcome }),
+	cmdline.Text("REQUESTER", func(e kms.Event) string { return cmdline.Requester(e.Requester) }),
+	cmdline.Text("KEY", func(e kms.Event) string { return e.ClusterKey }),
+	cmdline.Text("ENTRY/POSITION", func(e kms.Event) string { return fmt.Sprintf("proof %d/%d", e.Done, e.Position) }),
+	cmdline.Text("CIPHERTEXT", func(e kms.Event) string { return e.Ciphertext }),
+	cmdline.Text("DETAILS", func(e kms.Event) string { return strings.Join(e.Note, " ") }),
+}
+
+// printPage prints events as a table, or as lines of JSON. It prints nothing if there are none.
+func printPage(w io.Writer, events []kms.Event, asJSON bool) error {
+	if !asJSON && len(events) > 0 {
+		return eventTable.Write(w, events)
+	}
+
+	for _, e := range events {
+		if err := plaintext.NewJSONEncoder(w).Encode(e); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // printEvents prints all pages of a list; path ends where a parameter can follow. It fails if the server knows the list to be incomplete:
 // an empty list is taken as permission to retire a version.
 func printEvents(c *cobra.Command, v *client.View, op api.Query[kms.Page], query url.Values) (n int, err error) {
@@ -60,25 +85,8 @@ func printEvents(c *cobra.Command, v *client.View, op api.Query[kms.Page], query
 			return n, err
 		}
 
-		w := cmdline.NewTable(c.OutOrStdout())
-		if n == 0 && len(page.Events) > 0 && !v.JSON && cmdline.IsTerminal(w) {
-			plaintext.Printf(w, "TIME\tACTION\tOUTCOME\tREQUESTER\tKEY\tENTRY/POSITION\tCIPHERTEXT\tDETAILS\n")
-		}
-		for _, e := range page.Events {
-			n++
-			if v.JSON {
-				err = cmp.Or(err, plaintext.NewJSONEncoder(w).Encode(e))
-				continue
-			}
-
-			plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\tproof %d/%d\t%s\t%s\n",
-				e.Time.Format(time.RFC3339), key.ActionWord(e.Action), e.Outcome,
-				cmdline.Requester(w, e.Requester),
-				e.ClusterKey, e.Done, e.Position, e.Ciphertext,
-				strings.Join(e.Note, " "))
-		}
-
-		if err := cmp.Or(err, w.Flush()); err != nil {
+		n += len(page.Events)
+		if err := printPage(c.OutOrStdout(), page.Events, v.JSON); err != nil {
 			return n, err
 		}
 

@@ -58,6 +58,14 @@ func tenantState(k kms.TenantDescription) string {
 	return state
 }
 
+var tenantTable = cmdline.Table[kms.TenantDescription]{
+	cmdline.ID("NAME", func(k kms.TenantDescription) string { return k.Name }),
+	cmdline.Text("FAMILY", func(k kms.TenantDescription) string { return k.Family }),
+	cmdline.State(nil, tenantState),
+	cmdline.Number("VERSION", func(k kms.TenantDescription) int { return len(k.Versions) }),
+	cmdline.ID("ID", func(k kms.TenantDescription) string { return k.ID }),
+}
+
 func tenantListCommand() *cobra.Command {
 	var v client.View
 	var family, text string
@@ -67,12 +75,7 @@ func tenantListCommand() *cobra.Command {
 		Example: "  chancery encryption tenant list --family customers",
 		RunE: func(c *cobra.Command, _ []string) error {
 			return v.List(c, kmsapi.ListTenantKeys, url.Values{"family": {family}, "q": {text}}, "keys", limit,
-				func(w io.Writer, list kmsapi.TenantKeys) {
-					plaintext.Printf(w, "NAME\tFAMILY\tSTATE\tVERSION\tID\n")
-					for _, k := range list.Keys {
-						plaintext.Printf(w, "%s\t%s\t%s\t%d\t%s\n", k.Name, k.Family, tenantState(k), len(k.Versions), k.ID)
-					}
-				})
+				func(w io.Writer, list kmsapi.TenantKeys) { tenantTable.Print(w, list.Keys) })
 		},
 	}
 
@@ -122,9 +125,9 @@ func tenantShowCommand() *cobra.Command {
 }
 
 func printTenant(w io.Writer, k kms.TenantDescription) {
-	plaintext.Printf(w, "id\t%s\nnames\t%s\nfamily\t%s\nstate\t%s\ncreated by\t%s\n",
-		k.ID, strings.Join(k.Names, " "), k.Family, tenantState(k),
-		cmdline.Requester(w, k.Creator))
+	plaintext.Printf(w, "id\t%s\nnames\t%s\nfamily\t%s\n", k.ID, strings.Join(k.Names, " "), k.Family)
+	cmdline.States{}.PrintRow(w, tenantState(k))
+	client.Row(w, "created by", cmdline.Requester(k.Creator))
 	if o := k.Object; o != nil {
 		plaintext.Printf(w, "PKCS #11\t%s, %d bytes, label %s, under version %d of the family's key\n",
 			o.Kind, o.Size, o.Label, k.FamilyVersion)
@@ -139,7 +142,7 @@ func printTenant(w io.Writer, k kms.TenantDescription) {
 	}
 
 	for _, u := range k.Uses {
-		plaintext.Printf(w, "%s\t%d by %s, last at %s\n", u.Action, u.Count, cmdline.Requester(w, u.Requester), u.Last.Format(time.RFC3339))
+		plaintext.Printf(w, "%s\t%d by %s, last at %s\n", u.Action, u.Count, cmdline.Requester(u.Requester), u.Last.Format(time.RFC3339))
 	}
 }
 

@@ -68,7 +68,7 @@ func (b *backupRequest) run(c *cobra.Command, g *approve.Request, name string) e
 		err = g.Run(c, admin.BackupRecipient, p)
 		if g.Ledger != (audit.LedgerID{}) {
 			plaintext.Printf(c.ErrOrStderr(),
-				"ledger   %x\n\nKeep the audit log ID with the officers: a restore from this token asks for it.\n",
+				"audit log ID  %x\n\nKeep the audit log ID with the officers: a restore from this HSM asks for it.\n",
 				g.Ledger)
 		}
 
@@ -140,11 +140,11 @@ func (b *backupRequest) run(c *cobra.Command, g *approve.Request, name string) e
 	}
 
 	err = plaintext.Printf(c.OutOrStdout(),
-		"manifest %s\n"+
-			"proof    %s\n"+
-			"keys     %d, for token %s only\n"+
-			"sha256   %x\n"+
-			"ledger   %x\n\n"+
+		"manifest      %s\n"+
+			"proof         %s\n"+
+			"keys          %d, for token %s only\n"+
+			"sha256        %x\n"+
+			"audit log ID  %x\n\n"+
 			"Keep the audit log ID separate from these files: a restore asks for it.\n", file,
 		strings.TrimSuffix(file, backup.ManifestSuffix)+
 			backup.ProofSuffix, len(opened.WrappedKeys), opened.Recipient.Serial, opened.Hash, opened.LedgerID)

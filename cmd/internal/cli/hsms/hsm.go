@@ -35,7 +35,7 @@ func Command() *cobra.Command {
 		client.HSMNames(hsmstore.Starting, hsmstore.Up, hsmstore.Suspect, hsmstore.Down, hsmstore.Inactive))
 	drain.Flags().BoolVar(&force, "force", false, "even if it is the last HSM that can sign with some key")
 
-	c.AddCommand(hsmListCommand(), hsmInfoCommand(), hsmAddCommand(), drain, hsmRemoveCommand(), hsmActivateCommand(),
+	c.AddCommand(hsmListCommand(), hsmShowCommand(), hsmAddCommand(), drain, hsmRemoveCommand(), hsmActivateCommand(),
 		hsmAction(hsmapi.DeactivateHSM, client.OnlyReason, "Deactivate an offline HSM now", client.HSMNames(hsmstore.Up)),
 		hsmAction(hsmapi.FenceHSM, client.OnlyReason, "Stop using an HSM that you no longer trust, immediately",
 			client.HSMNames(hsmstore.Starting, hsmstore.Up, hsmstore.Suspect, hsmstore.Down, hsmstore.Out, hsmstore.Inactive)),
@@ -73,6 +73,17 @@ func whyState(m *hsmapi.HSM) string {
 
 var states = cmdline.States{string(hsmstore.Inactive): "offline", string(hsmstore.Absent): "not configured on this node"}
 
+var hsmTable = cmdline.Table[hsmapi.HSM]{
+	cmdline.ID("NAME", func(m hsmapi.HSM) string { return m.Name }),
+	cmdline.State(states, func(m hsmapi.HSM) string { return string(m.State) }),
+	cmdline.Number("SESSIONS", func(m hsmapi.HSM) int64 { return m.Sessions }).Minor(),
+	cmdline.Number("IN FLIGHT", func(m hsmapi.HSM) int64 { return m.InFlight }).Minor(),
+	cmdline.Number("SIGNATURES", func(m hsmapi.HSM) uint64 { return m.Signatures }),
+	cmdline.Text("KEYS", func(m hsmapi.HSM) string { return fmt.Sprintf("%d of %d", m.Ready, m.Keys) }),
+	cmdline.Time("SINCE", "", func(m hsmapi.HSM) time.Time { return m.Since }).Minor(),
+	cmdline.Text("WHY", func(m hsmapi.HSM) string { return whyState(&m) }),
+}
+
 func hsmListCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "list",
@@ -80,17 +91,10 @@ func hsmListCommand() *cobra.Command {
 		Example: "  chancery hsm list",
 	}
 
-	return client.ListCommand(c, hsmapi.ListHSMs, func(w io.Writer, list hsmapi.HSMList) {
-		plaintext.Printf(w, "NAME\tSTATE\tSESSIONS\tIN FLIGHT\tSIGNATURES\tKEYS\tSINCE\tWHY\n")
-		for _, m := range list.HSMs {
-			plaintext.Printf(w, "%s\t%s\t%d\t%d\t%d\t%d of %d\t%s\t%s\n",
-				m.Name, states.Shown(w, string(m.State)), m.Sessions,
-				m.InFlight, m.Signatures, m.Ready, m.Keys, m.Since.Format(time.RFC3339), whyState(&m))
-		}
-	})
+	return client.ListCommand(c, hsmapi.ListHSMs, func(w io.Writer, list hsmapi.HSMList) { hsmTable.Print(w, list.HSMs) })
 }
 
-func hsmInfoCommand() *cobra.Command {
+func hsmShowCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "show NAME",
 		Short:   "Show an HSM's token, worker and keys",
@@ -98,8 +102,10 @@ func hsmInfoCommand() *cobra.Command {
 	}
 
 	return client.ShowCommand(c, hsmapi.ShowHSM, client.HSMNames(), func(w io.Writer, m hsmapi.HSM) {
+		client.Row(w, "name", m.Name)
+		states.PrintRow(w, string(m.State))
 		for _, line := range [][2]string{
-			{"name", m.Name}, {"state", states.Shown(w, string(m.State))}, {"since", m.Since.Format(time.RFC3339)},
+			{"since", m.Since.Format(time.RFC3339)},
 			{"why", whyState(&m)}, {"token", m.Label}, {"serial number", m.Serial},
 			{"replication", string(m.Replication)}, {"role", cmp.Or(string(m.Role), "keys of all purposes")},
 			{"sessions", fmt.Sprint(m.Sessions)}, {"worker starts", fmt.Sprint(m.Starts)}, {"signatures", fmt.Sprint(m.Signatures)},
@@ -189,7 +195,7 @@ func hsmVerifyCommand() *cobra.Command {
 				for _, f := range d.Findings {
 					plaintext.Printf(w, "%s\t%s on %s: %s; %s\n", f.Kind, f.Key, f.HSM, f.Detail, f.Remedy)
 				}
-				if len(d.Findings) == 0 && cmdline.IsTerminal(w) {
+				if len(d.Findings) == 0 && len(d.Asked) > 0 {
 					plaintext.Printf(w, "result\tevery key that was checked matches its record\n")
 				}
 			})
@@ -229,6 +235,12 @@ func hsmSplitCommand() *cobra.Command {
 	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
 }
 
+var ceremonyTable = cmdline.Table[hsmstore.Collection]{
+	cmdline.Text("HSM", func(one hsmstore.Collection) string { return one.HSM }),
+	cmdline.Time("UNTIL", "", func(one hsmstore.Collection) time.Time { return one.Expires }),
+	cmdline.Text("WAITS FOR", client.WaitsFor),
+}
+
 func hsmCeremoniesCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "ceremonies",
@@ -237,10 +249,7 @@ func hsmCeremoniesCommand() *cobra.Command {
 	}
 
 	return client.ListCommand(c, hsmapi.ListCeremonies, func(w io.Writer, list hsmapi.Ceremonies) {
-		plaintext.Printf(w, "HSM\tUNTIL\tWAITS FOR\n")
-		for _, one := range list.Ceremonies {
-			plaintext.Printf(w, "%s\t%s\t%s\n", one.HSM, one.Expires, client.WaitsFor(one))
-		}
+		ceremonyTable.Print(w, list.Ceremonies)
 	})
 }
 
@@ -398,7 +407,7 @@ func hsmActivateCommand() *cobra.Command {
 				return command.PrintJSON(c.OutOrStdout(), b)
 			}
 
-			return plaintext.Printf(c.OutOrStdout(), "member %s is active until %s\n", m.Name, m.Until.Format(time.RFC3339))
+			return plaintext.Printf(c.OutOrStdout(), "HSM %s is active until %s\n", m.Name, m.Until.Format(time.RFC3339))
 		}),
 	}
 
@@ -417,7 +426,7 @@ func Activate(c *cobra.Command, r *client.Remote, name, reason string, lasts tim
 	if err != nil {
 		return m, err
 	}
-	plaintext.Printf(c.ErrOrStderr(), "member %s waits for %s\n", name, client.WaitsFor(one))
+	plaintext.Printf(c.ErrOrStderr(), "HSM %s waits for %s\n", name, client.WaitsFor(one))
 	if !wait {
 		return m, exit.Errorf(exit.Pending, "HSM %s waits for the officers' shares", name)
 	}

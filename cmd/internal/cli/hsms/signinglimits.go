@@ -50,7 +50,7 @@ func signingLimitsShowCommand() *cobra.Command {
 func printSigningLimits(w io.Writer, report adminapi.SigningLimits) {
 	// Users compare this line with their signer's, so it must be the digest of what they read below, whatever the server says.
 	digest := report.Approved.Digest()
-	plaintext.Printf(w, "Ceilings  %s\n", cmp.Or(digest, "none"))
+	plaintext.Printf(w, "Limits    %s\n", cmp.Or(digest, "none"))
 	if report.Enforced != digest {
 		plaintext.Printf(w, "Enforced  %s: this node's signer has not been told yet\n", cmp.Or(plaintext.Visible(report.Enforced), "none"))
 	}

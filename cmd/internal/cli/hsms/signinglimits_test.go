@@ -16,6 +16,6 @@ func TestDigestIsThatOfTheSigningLimitsShown(t *testing.T) {
 	var out strings.Builder
 	printSigningLimits(&out, adminapi.SigningLimits{Digest: atSigner, Enforced: atSigner, Approved: withheld})
 
-	expect.Contains(t, "the digest to compare", out.String(), "Ceilings  "+withheld.Digest())
+	expect.Contains(t, "the digest to compare", out.String(), "Limits    "+withheld.Digest())
 	expect.Contains(t, "the signer's digest", out.String(), "Enforced  "+atSigner)
 }

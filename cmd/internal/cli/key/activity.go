@@ -66,20 +66,19 @@ func cells(u activity.Use) []string {
 		u.First.Format(time.RFC3339), u.Last.Format(time.RFC3339)}
 }
 
+var useTable = cmdline.Table[activity.Use]{
+	cmdline.Text("REQUESTER", func(u activity.Use) string { return cmdline.Requester(u.Requester) }),
+	cmdline.Text("ACTION", func(u activity.Use) string { return u.Action }),
+	cmdline.Number("USES", func(u activity.Use) uint64 { return u.Count }),
+	cmdline.Time("FIRST", "", func(u activity.Use) time.Time { return u.First }),
+	cmdline.Time("LAST", "", func(u activity.Use) time.Time { return u.Last }),
+}
+
 func printUses(w io.Writer, r activity.Report) {
 	if len(r.Uses) > 0 {
-		plaintext.Printf(w, "REQUESTER\tACTION\tUSES\tFIRST\tLAST\n")
+		useTable.Print(w, r.Uses)
 	}
-	for _, u := range r.Uses {
-		row := cells(u)
-		plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n", cmdline.RequesterOrNotation(w, u.Requester), row[1], row[2], row[3], row[4])
-	}
-
-	if cmdline.IsTerminal(w) {
-		plaintext.Printf(w, "%s from %s to %s\n", cmdline.Count(int(r.Total), "use"), r.From, r.To)
-		return
-	}
-	plaintext.Printf(w, "Uses from %s to %s: %d\n", r.From, r.To, r.Total)
+	plaintext.Printf(w, "%s from %s to %s\n", cmdline.Count(int(r.Total), "use"), r.From, r.To)
 }
 
 // WriteUses prints uses as CSV.

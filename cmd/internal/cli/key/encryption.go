@@ -16,24 +16,29 @@ import (
 
 var usableStates = cmdline.States{"enabled": "usable"}
 
-// printUsable lists the encryption keys that the caller has a role for.
-func printUsable(w io.Writer, list kmsapi.EncryptionKeys) {
-	plaintext.Printf(w, "NAME\tALGORITHM\tSTATE\tVERSION\tID\n")
-	for _, k := range list.Keys {
-		version := strconv.Itoa(k.Current)
-		if k.Current == 0 {
-			version = "needs a backup"
-		} else if k.Lost() {
-			version += ", lost"
-		}
-
-		state := "disabled"
+var usableTable = cmdline.Table[kms.Description]{
+	cmdline.ID("NAME", func(k kms.Description) string { return k.Name }),
+	cmdline.Text("ALGORITHM", func(k kms.Description) string { return k.Algorithm }),
+	cmdline.State(usableStates, func(k kms.Description) string {
 		if k.Enabled {
-			state = "enabled"
+			return "enabled"
 		}
-		plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n", k.Name, k.Algorithm, usableStates.Shown(w, state), version, k.ID)
-	}
+		return "disabled"
+	}),
+	cmdline.Text("VERSION", func(k kms.Description) string {
+		switch {
+		case k.Current == 0:
+			return "needs a backup"
+		case k.Lost():
+			return strconv.Itoa(k.Current) + ", lost"
+		}
+		return strconv.Itoa(k.Current)
+	}),
+	cmdline.ID("ID", func(k kms.Description) string { return k.ID }),
 }
+
+// printUsable lists the encryption keys that the caller has a role for.
+func printUsable(w io.Writer, list kmsapi.EncryptionKeys) { usableTable.Print(w, list.Keys) }
 
 // printUsage shows who uses each version of an encryption key, and the public key if it has one.
 func printUsage(w io.Writer, k kms.Description) {
@@ -47,7 +52,7 @@ func printUsage(w io.Writer, k kms.Description) {
 
 		for _, u := range one.Usage {
 			plaintext.Printf(w, "  %s\t%d\t%s\tlast at %s\n",
-				ActionWord(u.Action), u.Count, cmdline.Requester(w, u.Requester), u.Last.Format(time.RFC3339))
+				ActionWord(u.Action), u.Count, cmdline.Requester(u.Requester), u.Last.Format(time.RFC3339))
 		}
 	}
 

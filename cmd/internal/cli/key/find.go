@@ -18,12 +18,12 @@ import (
 	"chancery/audit"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/hsmstore"
 	"chancery/hsmstore/hsmapi"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/certfile"
 	"chancery/internal/exit"
-	"chancery/internal/plaintext"
 	"chancery/ops/keys"
 )
 
@@ -56,7 +56,7 @@ func keyFindCommand() *cobra.Command {
 			"of the SHA-256 of a public key. A key must match every flag too. Exit code 1 if none does.",
 		RunE: func(c *cobra.Command, args []string) error {
 			f.text = strings.Join(args, " ")
-			f.state = states.Released(f.state)
+			f.state = states.Stored(f.state)
 			if public != "" {
 				spki, err := publicKeyIn("--public-key", public)
 				if err != nil {
@@ -71,7 +71,7 @@ func keyFindCommand() *cobra.Command {
 			}
 			list.Keys = slices.DeleteFunc(list.Keys, func(k hsmapi.Key) bool { return !f.matches(k) })
 
-			err = v.PrintItem(c, list, func(w io.Writer) { printKeys(w, list.Keys) })
+			err = v.PrintItem(c, list, func(w io.Writer) { keyTable.Print(w, list.Keys) })
 			if err == nil && len(list.Keys) == 0 {
 				err = errors.New("no key matches; chancery key list shows them all")
 			}
@@ -134,12 +134,13 @@ func keyAttributesCommand() *cobra.Command {
 			}
 
 			return v.Show(c, hsmapi.ShowKey.For(t.version.ClusterKey), func(w io.Writer, k hsmapi.Key) {
-				plaintext.Printf(w, "HSM\tATTRIBUTE\tVALUE\n")
+				var rows []attribute
 				for _, on := range k.Attributes {
 					for _, row := range attributeRows(on) {
-						plaintext.Printf(w, "%s\t%s\t%s\n", on.HSM, row[0], row[1])
+						rows = append(rows, attribute{hsm: on.HSM, name: row[0], value: row[1]})
 					}
 				}
+				attributeTable.Print(w, rows)
 			})
 		},
 	}
@@ -147,6 +148,14 @@ func keyAttributesCommand() *cobra.Command {
 	v.Flags(c)
 	command.CompleteArg(c, client.KeyNames(nil))
 	return command.Needs(c, rbac.ReadKeys)
+}
+
+type attribute struct{ hsm, name, value string }
+
+var attributeTable = cmdline.Table[attribute]{
+	cmdline.Text("HSM", func(a attribute) string { return a.hsm }),
+	cmdline.Text("ATTRIBUTE", func(a attribute) string { return a.name }),
+	cmdline.Text("VALUE", func(a attribute) string { return a.value }),
 }
 
 func attributeRows(on hsmstore.HSMAttributes) (rows [][2]string) {

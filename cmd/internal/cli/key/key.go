@@ -221,20 +221,20 @@ func printCurrentVersions(w io.Writer, list hsmapi.KeyList) {
 			current = append(current, k)
 		}
 	}
-	printKeys(w, current)
+	keyTable.Print(w, current)
 }
 
 var states = cmdline.States{string(hsmstore.KeyUnproved): "not yet verified", "needs-backup": "needs a backup"}
 
-func printKeys(w io.Writer, keys []hsmapi.Key) {
-	plaintext.Printf(w, "NAME\tPURPOSE\tALGORITHM\tSTATE\tVERSION\tREADY\tHSMS\tSPKI SHA-256\n")
-	for _, k := range keys {
-		state := states.Shown(w, shownState(k))
-		plaintext.Printf(w, "%s\t%s\t%s\t%s\t%d\t%d of %d\t%s\t%s\n",
-			k.Name, cmp.Or(purposeWords[k.Purpose], k.Purpose), k.Algorithm,
-			state, max(1, k.Of.Version), len(k.Ready), len(k.HSMs), strings.Join(k.HSMs, ","),
-			k.SPKI)
-	}
+var keyTable = cmdline.Table[hsmapi.Key]{
+	cmdline.ID("NAME", func(k hsmapi.Key) string { return k.Name }),
+	cmdline.Text("PURPOSE", func(k hsmapi.Key) string { return cmp.Or(purposeWords[k.Purpose], k.Purpose) }),
+	cmdline.Text("ALGORITHM", func(k hsmapi.Key) string { return k.Algorithm }),
+	cmdline.State(states, shownState),
+	cmdline.Number("VERSION", func(k hsmapi.Key) int { return max(1, k.Of.Version) }),
+	cmdline.Text("READY", func(k hsmapi.Key) string { return fmt.Sprintf("%d of %d", len(k.Ready), len(k.HSMs)) }),
+	cmdline.Text("HSMS", func(k hsmapi.Key) string { return strings.Join(k.HSMs, ",") }),
+	cmdline.Text("SPKI SHA-256", func(k hsmapi.Key) string { return k.SPKI }).Minor(),
 }
 
 // shownState is the state of the whole key for its current version, and otherwise the state of the version.
@@ -290,7 +290,7 @@ func keyShowCommand() *cobra.Command {
 				printIdentity(w, t, k)
 				for _, line := range [][2]string{
 					{"SPKI SHA-256", k.SPKI}, {"CKA_ID", k.ID}, {"created on", k.Origin},
-					{"created in", fmt.Sprintf("ledger entry %d", k.Birth)}, {"adopted", fmt.Sprint(k.Adopted)},
+					{"created in", fmt.Sprintf("audit log entry %d", k.Birth)}, {"adopted", fmt.Sprint(k.Adopted)},
 					{"description", k.Description},
 				} {
 					plaintext.Printf(w, "%s\t%s\n", line[0], line[1])
@@ -340,17 +340,12 @@ func printIdentity(w io.Writer, t target, k hsmapi.Key) {
 		line("version", fmt.Sprintf("%d; current is %d, and chancery key versions %s lists all", t.version.Number, t.key.Current, name))
 	}
 
-	purpose := k.Purpose
-	if cmdline.IsTerminal(w) {
-		purpose = cmp.Or(purposeWords[purpose], purpose)
-	}
-
-	line("purpose", purpose)
+	line("purpose", cmp.Or(purposeWords[k.Purpose], k.Purpose))
 	line("algorithm", k.Algorithm)
 	if k.Purpose == audit.PurposeEncryption.String() {
 		line("encrypts with", "AES-256-GCM, under keys that the HSM derives from this one")
 	}
-	line("state", states.Shown(w, state))
+	states.PrintRow(w, state)
 	if w := k.Witnesses; w.Quorum > 0 {
 		line("witnesses", fmt.Sprintf("it signs only what %d of these have seen: %s", w.Quorum, strings.Join(w.Keys, ", ")))
 	}

@@ -18,6 +18,7 @@ import (
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/hsmstore"
 	"chancery/hsmstore/hsmapi"
 	"chancery/internal/exit"
@@ -232,21 +233,26 @@ func encryptionPolicy(ctx context.Context, r *client.Remote, k keys.Key) ([]byte
 	return nil, nil
 }
 
+var versionTable = cmdline.Table[keys.Version]{
+	cmdline.ID("NAME", func(v keys.Version) string { return v.ClusterKey }),
+	cmdline.Number("VERSION", func(v keys.Version) int { return v.Number }),
+	cmdline.State(states, func(v keys.Version) string { return string(v.State) }),
+	cmdline.Text("STARTS", func(v keys.Version) string {
+		if v.Starts.IsZero() {
+			return ""
+		}
+		return v.Starts.Format(time.DateOnly)
+	}),
+	cmdline.Text("SPKI SHA-256", func(v keys.Version) string { return fmt.Sprintf("%.16s", v.SPKI) }).Minor(),
+}
+
 func keyVersionsCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "versions NAME", Short: "List the versions of a key, with its schedule", Example: "  chancery key versions orders",
 	}
 
 	return client.ShowCommand(c, opsapi.ListKeyVersions, client.KeyNames(nil), func(w io.Writer, k keys.Key) {
-		plaintext.Printf(w, "NAME\tVERSION\tSTATE\tSTARTS\tSPKI SHA-256\n")
-		for _, one := range k.Versions {
-			starts := "-"
-			if !one.Starts.IsZero() {
-				starts = one.Starts.Format(time.DateOnly)
-			}
-			plaintext.Printf(w, "%s\t%d\t%s\t%s\t%.16s\n", one.ClusterKey, one.Number, states.Shown(w, string(one.State)), starts, one.SPKI)
-		}
-
+		versionTable.Print(w, k.Versions)
 		printOutlook(w, k)
 	})
 }

@@ -44,7 +44,7 @@ func configShow() *cobra.Command {
 				return command.PrintJSON(c.OutOrStdout(), b)
 			}
 
-			w := cmdline.NewTable(c.OutOrStdout())
+			w := cmdline.Align(c.OutOrStdout())
 			for _, v := range values {
 				plaintext.Printf(w, "%s\t%s\t%s\n", v.Key, v.Value, v.Source)
 			}

@@ -323,7 +323,7 @@ func printSteps(w io.Writer, steps []protocol.Step) {
 func configuredHSMs(_ context.Context, c *cobra.Command) (out []string) {
 	configured, _ := command.ConfiguredHSMs(c)
 	for _, name := range configured {
-		out = append(out, command.Described(name, "member"))
+		out = append(out, command.Described(name, "HSM"))
 	}
 	return out
 }

@@ -42,7 +42,7 @@ func (in *initCA) report(cfg *config.Config, made server.Created) {
 		plaintext.Printf(&parts, "  Key %-9s %s on %s\n", k.Name, k.Algorithm, strings.Join(k.Members, ", "))
 	}
 	for _, r := range made.Recipients {
-		plaintext.Printf(&parts, "  Backup token  %s, which has proved %d keys\n", r.Name, r.Keys)
+		plaintext.Printf(&parts, "  Backup HSM    %s, tested with %d keys\n", r.Name, r.Keys)
 	}
 	for _, where := range made.Backups {
 		plaintext.Printf(&parts, "  First backup  %s\n", where)
@@ -60,7 +60,7 @@ func (in *initCA) report(cfg *config.Config, made server.Created) {
 	}
 
 	plaintext.Printf(in.out,
-		"The CA has been created.\n\n  Root SHA-256  %s\n  Ledger ID     %x\n  Admin token   %s\n%s\n%s\n\n%s",
+		"The CA has been created.\n\n  Root SHA-256  %s\n  Audit log ID  %x\n  Admin token   %s\n%s\n%s\n\n%s",
 		server.Fingerprint(made.Root), made.Ledger[:], in.tokenFile, plaintext.Verbatim(parts.String()), plaintext.Verbatim(start),
 		plaintext.Verbatim(certfile.PEM(made.Root)))
 

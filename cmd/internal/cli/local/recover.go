@@ -111,11 +111,11 @@ func (f *recoverFlags) checkFlags() error {
 func (f *recoverFlags) checkLedger() error {
 	f.ledger = strings.ToLower(strings.TrimSpace(f.ledger))
 	if f.ledger != "" && checkLedgerID(f.ledger) != nil {
-		return exit.Errorf(exit.Usage, "--ledger must be the 64 hex digits that chancery init printed as Ledger ID; it has %d characters",
-			len(f.ledger))
+		return exit.Errorf(exit.Usage,
+			"--ledger must be the 64 hex digits that chancery init printed as Audit log ID; it has %d characters", len(f.ledger))
 	}
 	if f.ledger == "" {
-		return exit.Errorf(exit.Usage, "give --ledger ID: the 64 hex digits that chancery init printed as Ledger ID. Take them from "+
+		return exit.Errorf(exit.Usage, "give --ledger ID: the 64 hex digits that chancery init printed as Audit log ID. Take them from "+
 			"your own records, because they show that a backup is yours")
 	}
 	return nil

@@ -72,7 +72,7 @@ func formatRehearsal(r *recovery.Rehearsal) string {
 	keys := "The keys were not tested, because no backup HSM is connected."
 	if r.Keys != nil {
 		writeList(&b, "Keys that would be lost with the HSMs", r.Keys.NotBack)
-		keys = fmt.Sprintf("The backup HSM %s has proved its keys (%d).", r.Keys.HSM, r.Keys.Passed)
+		keys = fmt.Sprintf("The backup HSM %s has passed the test of its keys (%d).", r.Keys.HSM, r.Keys.Passed)
 	}
 
 	if r.Failure == nil {
@@ -130,7 +130,7 @@ func formatLedgerResult(r *recovery.LedgerResult, note string) string {
 
 func formatReplacement(p *admin.ReplaceParameters, becomes string) string {
 	var b strings.Builder
-	plaintext.Printf(&b, "The backup token %s HSM %s with its keys (%d).\n", becomes, p.HSM, p.Keys)
+	plaintext.Printf(&b, "The backup HSM %s the active HSM %s with its keys (%d).\n", becomes, p.HSM, p.Keys)
 	var lost []string
 	for _, m := range p.Lost {
 		lost = append(lost, fmt.Sprintf("%s (token %s)", m.Name, m.Serial))
@@ -166,7 +166,7 @@ func formatRestored(r *recovery.Restored) string {
 	m := r.Manifest
 
 	var b strings.Builder
-	plaintext.Printf(&b, "The CA has been restored.\n\n  Ledger        %s\n  Predecessor   %s\n  Keys          %d\n  Policies      %d\n"+
+	plaintext.Printf(&b, "The CA has been restored.\n\n  Audit log     %s\n  Predecessor   %s\n  Keys          %d\n  Policies      %d\n"+
 		"  Accounts      %d service accounts, %d ACME accounts\n  Root SHA-256  %s\n  Admin token   %s\n",
 		r.Origin, m.Origin, len(m.WrappedKeys), len(m.Policies), len(m.ServiceAccounts), m.Count(feature.ACME),
 		server.Fingerprint(r.Root), r.AdminTokenFile)

@@ -171,7 +171,7 @@ func (s *soPINSupply) reportEnd(ctx context.Context, out io.Writer) (ended bool,
 	case request.State == admin.Pending, request.State == admin.Approved:
 		return false, nil
 	case request.State == admin.Done:
-		return true, approve.PrintResult(out, s.request, "request "+s.request, request.Result)
+		return true, approve.PrintResult(out, s.request, "the request was carried out", request.Result)
 	}
 	return true, fmt.Errorf("%s: %s; chancery approve show %[1]s has the reason", s.request, request.State)
 }

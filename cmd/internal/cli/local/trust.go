@@ -114,7 +114,7 @@ func (t *trust) run(ctx context.Context, out io.Writer) error {
 		return err
 	}
 
-	return plaintext.Printf(out, "The signer serves this CA.\n\n  Ledger ID  %s\n  Officers   %s\n", t.ledger, t.officers)
+	return plaintext.Printf(out, "The signer serves this CA.\n\n  Audit log ID  %s\n  Officers      %s\n", t.ledger, t.officers)
 }
 
 // moveBehindSigner changes the configuration file and the machine. Each step can be repeated.
@@ -174,7 +174,7 @@ func (t *trust) checkFlags() error {
 	t.officers = strings.ToLower(strings.TrimSpace(t.officers))
 
 	if checkLedgerID(t.ledger) != nil {
-		return exit.Errorf(exit.Usage, "give --ledger ID: the 64 hex digits that chancery init printed as Ledger ID. Take them from "+
+		return exit.Errorf(exit.Usage, "give --ledger ID: the 64 hex digits that chancery init printed as Audit log ID. Take them from "+
 			"your own records, or from chancery-hsm status on another node, and not from the server")
 	}
 	if _, isDigest := quorum.ParseHash(t.officers); t.officers != "" && !isDigest {
@@ -239,24 +239,34 @@ compare the SHA-256 of their CLI key:
 	return exit.Errorf(exit.Usage, "nothing was changed; if the officers are right, run this again with --officers %s", digest)
 }
 
+type officerKey struct {
+	officer, kind string
+	spki          []byte
+}
+
+var officerKeyTable = cmdline.Table[officerKey]{
+	cmdline.ID("NAME", func(k officerKey) string { return k.officer }),
+	cmdline.Text("KEY", func(k officerKey) string { return k.kind }),
+	cmdline.ID("SHA-256", func(k officerKey) string { return fmt.Sprintf("%x", sha256.Sum256(k.spki)) }),
+}
+
 // printOfficers lists the officers, with all their keys.
 func printOfficers(out io.Writer, userList quorum.UserList) error {
 	plaintext.Printf(out, "The database has these officers, of whom %d must approve a request:\n\n", userList.Quorum)
 
-	table := cmdline.NewTable(out)
-	plaintext.Printf(table, "NAME\tKEY\tSHA-256\n")
+	var keys []officerKey
 	for _, o := range userList.Officers {
 		if !userList.Votes(o) {
 			continue
 		}
 
 		if o.SPKI != nil {
-			plaintext.Printf(table, "%s\tCLI key\t%x\n", o.Name, sha256.Sum256(o.SPKI))
+			keys = append(keys, officerKey{officer: o.Name, kind: "CLI key", spki: o.SPKI})
 		}
 		for _, passkey := range o.Passkeys {
-			plaintext.Printf(table, "%s\tpasskey\t%x\n", o.Name, sha256.Sum256(passkey.SPKI))
+			keys = append(keys, officerKey{officer: o.Name, kind: "passkey", spki: passkey.SPKI})
 		}
 	}
 
-	return table.Flush()
+	return officerKeyTable.Write(out, keys)
 }

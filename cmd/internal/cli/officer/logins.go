@@ -2,6 +2,7 @@ package officer
 
 import (
 	"io"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -14,6 +15,19 @@ import (
 
 // LoginCommands returns the commands for logins at the top of the tree.
 func LoginCommands() []*cobra.Command { return append(client.LoginCommands(), loginsCommand()) }
+
+var loginTable = cmdline.Table[api.Login]{
+	cmdline.Text("USER", func(l api.Login) string { return cmdline.Requester(l.Requester) }),
+	cmdline.Text("TERMINAL", func(l api.Login) string {
+		if l.Current {
+			return l.Device + " (this one)"
+		}
+		return l.Device
+	}),
+	cmdline.Text("ADDRESS", func(l api.Login) string { return l.Address }).Minor(),
+	cmdline.Time("EXPIRES", "", func(l api.Login) time.Time { return l.Expires }),
+	cmdline.ID("ID", func(l api.Login) string { return l.ID }),
+}
 
 // loginsCommand is about the terminals at which users are logged in.
 func loginsCommand() *cobra.Command {
@@ -31,16 +45,7 @@ func listLoginsCommand() *cobra.Command {
 		Example: "  logins list",
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return v.Show(c, api.ListLogins, func(w io.Writer, list api.LoginList) {
-			plaintext.Printf(w, "PERSON\tTERMINAL\tADDRESS\tEXPIRES\tID\n")
-			for _, one := range list.Logins {
-				if one.Current {
-					one.Device += " (this one)"
-				}
-				plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n", cmdline.Requester(w, one.Requester), one.Device,
-					one.Address, one.Expires, one.ID)
-			}
-		})
+		return v.Show(c, api.ListLogins, func(w io.Writer, list api.LoginList) { loginTable.Print(w, list.Logins) })
 	}
 
 	v.Flags(c)

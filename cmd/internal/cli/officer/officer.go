@@ -73,13 +73,9 @@ func officerList() *cobra.Command {
 }
 
 func printOfficers(out io.Writer, v *adminapi.OfficerList) error {
-	b := cmdline.NewTable(out)
-	if cmdline.IsTerminal(out) {
-		plaintext.Printf(b, "%d officers must approve a request (version %d, entry %d of the audit log)\n", v.UserList.Quorum, v.Version,
-			v.Entry)
-	} else {
-		plaintext.Printf(b, "roster version %d, ledger entry %d, quorum %d\n", v.Version, v.Entry, v.UserList.Quorum)
-	}
+	b := cmdline.Align(out)
+	plaintext.Printf(b, "%d officers must approve a request (version %d, entry %d of the audit log)\n", v.UserList.Quorum, v.Version,
+		v.Entry)
 	if v.UserList.CLI > 0 {
 		plaintext.Printf(b, "by CLI keys  %d of the approvals\n", v.UserList.CLI)
 	}
@@ -88,10 +84,14 @@ func printOfficers(out io.Writer, v *adminapi.OfficerList) error {
 		plaintext.Printf(b, "group        %s: %d of %s\n", g.Name, g.Quorum, strings.Join(g.Members, ", "))
 	}
 
-	plaintext.Printf(b, "NAME\tVOTES\tCLI KEY\tPASSKEYS\tROLES\n")
-	for _, o := range v.UserList.Officers {
-		plaintext.Printf(b, "%s\t%s\t%s\t%d\t%s\n", o.Name, yesNo(v.UserList.Votes(o)), yesNo(o.SPKI != nil), len(o.Passkeys), rolesOf(o))
+	users := cmdline.Table[quorum.Officer]{
+		cmdline.ID("NAME", func(o quorum.Officer) string { return o.Name }),
+		cmdline.Text("VOTES", func(o quorum.Officer) string { return yesNo(v.UserList.Votes(o)) }),
+		cmdline.Text("CLI KEY", func(o quorum.Officer) string { return yesNo(o.SPKI != nil) }),
+		cmdline.Number("PASSKEYS", func(o quorum.Officer) int { return len(o.Passkeys) }),
+		cmdline.Text("ROLES", rolesOf),
 	}
+	users.Print(b, v.UserList.Officers)
 
 	for _, e := range v.Enrolments {
 		if e.State == admin.EnrolmentOpen && e.Expires.After(time.Now()) {
@@ -300,21 +300,22 @@ func recentEnrolmentID(c *cobra.Command, r *client.Remote, name string) (string,
 	recent := slices.DeleteFunc(list.Enrolments, func(e adminapi.Enrolment) bool {
 		return e.Name != name || time.Since(e.Created) > maxAge
 	})
-	e, err := client.Listing[adminapi.Enrolment]{Noun: "enrolment link of the last 30 days", Print: printEnrolments}.Choose(c, name, recent)
+	e, err := client.Listing[adminapi.Enrolment]{Noun: "enrolment link of the last 30 days", Table: enrolmentTable}.Choose(c, name, recent)
 	if err != nil {
 		return "", err
 	}
 
 	plaintext.Printf(c.ErrOrStderr(), "That is the link %s, which %s created at %s.\n",
-		e.ID, cmdline.Requester(c.ErrOrStderr(), e.By), e.Created)
+		e.ID, cmdline.Requester(e.By), e.Created)
 	return e.ID, nil
 }
 
-func printEnrolments(w io.Writer, enrolments []adminapi.Enrolment) {
-	client.Row(w, "NAME", "STATE", "CREATED", "CREATED BY", "ID")
-	for _, e := range enrolments {
-		client.Row(w, e.Name, e.State, e.Created.UTC().Format(time.RFC3339), cmdline.Requester(w, e.By), e.ID)
-	}
+var enrolmentTable = cmdline.Table[adminapi.Enrolment]{
+	cmdline.ID("NAME", func(e adminapi.Enrolment) string { return e.Name }),
+	cmdline.State(nil, func(e adminapi.Enrolment) string { return e.State }),
+	cmdline.Time("CREATED", "", func(e adminapi.Enrolment) time.Time { return e.Created }),
+	cmdline.Text("CREATED BY", func(e adminapi.Enrolment) string { return cmdline.Requester(e.By) }).Minor(),
+	cmdline.ID("ID", func(e adminapi.Enrolment) string { return e.ID }),
 }
 
 // changeUserList asks the officers to approve the current user list as modified by edit.

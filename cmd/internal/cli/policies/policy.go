@@ -43,19 +43,25 @@ func storedKind(shown string) string {
 	return shown
 }
 
+var policyTable = cmdline.Table[adminapi.Policy]{
+	cmdline.ID("NAME", func(p adminapi.Policy) string { return p.Name }),
+	cmdline.Text("KIND", func(p adminapi.Policy) string { return shownKind(p.Kind) }).Minor(),
+	cmdline.Text("VERSION", versionOf),
+	cmdline.Text("AUTHOR", func(p adminapi.Policy) string { return cmdline.Requester(p.Author) }),
+}
+
+func versionOf(p adminapi.Policy) string {
+	if p.Version == 0 {
+		return "built in"
+	}
+	return strconv.FormatUint(p.Version, 10)
+}
+
 func policyListCommand() *cobra.Command {
 	c := &cobra.Command{Use: "list", Short: "List the policies in force", Example: "  chancery policy list", Args: command.NoArgs}
 
 	return client.ListCommand(c, adminapi.ListPolicies, func(w io.Writer, list adminapi.PolicyList) {
-		plaintext.Printf(w, "NAME\tKIND\tVERSION\tAUTHOR\n")
-		for _, p := range list.Policies {
-			p.Kind = shownKind(p.Kind)
-			version := "built in"
-			if p.Version > 0 {
-				version = strconv.FormatUint(p.Version, 10)
-			}
-			plaintext.Printf(w, "%s\t%s\t%s\t%s\n", p.Name, p.Kind, version, cmdline.Requester(w, p.Author))
-		}
+		policyTable.Print(w, list.Policies)
 	})
 }
 

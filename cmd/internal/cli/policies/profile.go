@@ -49,6 +49,25 @@ func Command() *cobra.Command {
 	return c
 }
 
+type profileRow struct {
+	policy adminapi.Policy
+	spec   certprofile.Spec
+}
+
+var profileTable = cmdline.Table[profileRow]{
+	cmdline.ID("NAME", func(r profileRow) string { return r.policy.Name }),
+	cmdline.Text("VERSION", func(r profileRow) string { return versionOf(r.policy) }),
+	cmdline.Text("VALIDITY", func(r profileRow) string { return r.spec.Validity.String() }),
+	cmdline.Text("KEYS", func(r profileRow) string {
+		var keys []string
+		for _, k := range r.spec.Keys {
+			keys = append(keys, string(k))
+		}
+		return strings.Join(keys, ", ")
+	}),
+	cmdline.Text("DESCRIPTION", func(r profileRow) string { return r.spec.Description }),
+}
+
 func profileListCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "list",
@@ -57,28 +76,15 @@ func profileListCommand() *cobra.Command {
 	}
 
 	return client.ListCommand(c, adminapi.ListPolicies, func(w io.Writer, list adminapi.PolicyList) {
-		plaintext.Printf(w, "NAME\tVERSION\tVALIDITY\tKEYS\tDESCRIPTION\n")
+		var rows []profileRow
 		for _, p := range list.Policies {
-			if p.Kind != ca.ProfilePolicy {
-				continue
+			row := profileRow{policy: p}
+			isReadable := p.Kind == ca.ProfilePolicy && json.Unmarshal(p.Document, &row.spec) == nil // a newer version may have written it
+			if isReadable {
+				rows = append(rows, row)
 			}
-
-			var s certprofile.Spec
-			if err := json.Unmarshal(p.Document, &s); err != nil {
-				continue // from a newer version
-			}
-
-			var keys []string
-			for _, k := range s.Keys {
-				keys = append(keys, string(k))
-			}
-
-			version := "built in"
-			if p.Version > 0 {
-				version = fmt.Sprint(p.Version)
-			}
-			plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n", p.Name, version, s.Validity, strings.Join(keys, ", "), s.Description)
 		}
+		profileTable.Print(w, rows)
 	})
 }
 
@@ -208,7 +214,7 @@ func showCertificate(c *cobra.Command, p adminapi.Preview) error {
 		return fmt.Errorf("reading the certificate: %w", err)
 	}
 
-	w := cmdline.NewTable(c.OutOrStdout())
+	w := cmdline.Align(c.OutOrStdout())
 	var names []string
 	for _, n := range san.Of(cert) {
 		names = append(names, n.Typed())

@@ -2,6 +2,7 @@
 package serviceaccounts
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -163,6 +164,17 @@ func serviceAccountAddCertificate() *cobra.Command {
 	return command.Needs(c, rbac.ManageServiceAccounts)
 }
 
+var accountTable = cmdline.Table[adminapi.ServiceAccount]{
+	cmdline.ID("NAME", func(m adminapi.ServiceAccount) string { return m.Name }),
+	cmdline.State(states, stateOf),
+	cmdline.Text("ROLES", func(m adminapi.ServiceAccount) string { return plaintext.Roles(m.Roles) }),
+	cmdline.Text("KIND", kindOf).Minor(),
+	cmdline.Time("EXPIRES", "", func(m adminapi.ServiceAccount) time.Time { return m.Expires }),
+	cmdline.Time("LAST USED", "never", func(m adminapi.ServiceAccount) time.Time { return *cmp.Or(m.LastUsed, &time.Time{}) }).Minor(),
+	cmdline.Text("CREATED BY", creatorOf).Minor(),
+	cmdline.ID("ID", func(m adminapi.ServiceAccount) string { return m.ID }),
+}
+
 func serviceAccountList() *cobra.Command {
 	var r client.Remote
 	var asJSON bool
@@ -178,18 +190,7 @@ func serviceAccountList() *cobra.Command {
 				return command.PrintJSON(c.OutOrStdout(), reply.JSON)
 			}
 
-			list := reply.Value
-
-			w := cmdline.NewTable(c.OutOrStdout())
-			plaintext.Printf(w, "NAME\tSTATE\tROLES\tKIND\tEXPIRES\tLAST USED\tCREATED BY\tID\n")
-
-			for _, m := range list.ServiceAccounts {
-				plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
-					m.Name, states.Shown(w, stateOf(m)), plaintext.Roles(m.Roles), kindOf(m),
-					m.Expires, lastUseOf(m), creatorOf(w, m), m.ID)
-			}
-
-			return w.Flush()
+			return accountTable.Write(c.OutOrStdout(), reply.Value.ServiceAccounts)
 		},
 	}
 
@@ -217,7 +218,7 @@ func serviceAccountShow() *cobra.Command {
 func printAccount(w io.Writer, m adminapi.ServiceAccount) {
 	client.Row(w, "name", m.Name)
 	client.Row(w, "ID", m.Account)
-	client.Row(w, "state", states.Shown(w, stateOf(m)))
+	states.PrintRow(w, stateOf(m))
 	if m.KeyProblem != "" {
 		client.Row(w, "why", m.KeyProblem)
 	}
@@ -225,7 +226,7 @@ func printAccount(w io.Writer, m adminapi.ServiceAccount) {
 	client.Row(w, "roles", plaintext.Roles(m.Roles))
 	client.Row(w, "kind", kindOf(m))
 	client.Row(w, "created", m.Created.UTC().Format(time.RFC3339))
-	client.Row(w, "created by", creatorOf(w, m))
+	client.Row(w, "created by", creatorOf(m))
 	client.Row(w, "expires", m.Expires.UTC().Format(time.RFC3339))
 	client.Row(w, "last used", lastUseOf(m))
 }
@@ -261,8 +262,8 @@ func lastUseOf(m adminapi.ServiceAccount) string {
 	return m.LastUsed.UTC().Format(time.RFC3339)
 }
 
-func creatorOf(w io.Writer, m adminapi.ServiceAccount) string {
-	creator := cmdline.Requester(w, m.Owner)
+func creatorOf(m adminapi.ServiceAccount) string {
+	creator := cmdline.Requester(m.Owner)
 	if m.Organisation {
 		creator += " (now the organisation's)"
 	}

@@ -56,6 +56,22 @@ func reach(c *cobra.Command, anonymous bool) sshclient.Send {
 	return r.Send
 }
 
+var roleTable = cmdline.Table[sshapi.Role]{
+	cmdline.Text("CA", func(r sshapi.Role) string { return r.CA }),
+	cmdline.Text("TYPE", func(r sshapi.Role) string { return r.Type }),
+	cmdline.Text("ROLE", func(r sshapi.Role) string { return r.Name }),
+	cmdline.Text("PRINCIPALS", func(r sshapi.Role) string { return strings.Join(r.Principals, ", ") }),
+	cmdline.Text("TTL", func(r sshapi.Role) string { return period.Duration(sshca.Seconds(r.TTL)).String() }),
+	cmdline.Text("REQUESTERS", func(r sshapi.Role) string {
+		var who []string
+		for _, pattern := range r.Requesters {
+			who = append(who, cmdline.Requester(pattern))
+		}
+		return strings.Join(who, ", ")
+	}),
+	cmdline.Text("KEY", func(r sshapi.Role) string { return r.Key }),
+}
+
 func rolesCommand() *cobra.Command {
 	var v client.View
 	c := &cobra.Command{
@@ -63,17 +79,7 @@ func rolesCommand() *cobra.Command {
 		Long: "If you cannot read policies, you see only the roles that you can use.",
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return v.Show(c, sshapi.ListRoles, func(w io.Writer, list sshapi.RoleList) {
-			client.Row(w, "CA", "TYPE", "ROLE", "PRINCIPALS", "TTL", "REQUESTERS", "KEY")
-			for _, r := range list.Roles {
-				var who []string
-				for _, pattern := range r.Requesters {
-					who = append(who, cmdline.RequesterOrNotation(w, pattern))
-				}
-				client.Row(w, r.CA, r.Type, r.Name, strings.Join(r.Principals, ", "), period.Duration(sshca.Seconds(r.TTL)).String(),
-					strings.Join(who, ", "), r.Key)
-			}
-		})
+		return v.Show(c, sshapi.ListRoles, func(w io.Writer, list sshapi.RoleList) { roleTable.Print(w, list.Roles) })
 	}
 
 	v.Flags(c)
@@ -140,7 +146,7 @@ func listCommand() *cobra.Command {
 		}
 
 		return v.List(c, sshapi.ListCertificates, q, "certificates", limit, func(w io.Writer, list sshapi.CertificateList) {
-			printList(w, list.Certificates)
+			certificateTable.Print(w, list.Certificates)
 		})
 	}
 
@@ -155,12 +161,15 @@ func listCommand() *cobra.Command {
 	return command.Needs(c, rbac.ReadCertificates)
 }
 
-func printList(w io.Writer, certificates []sshapi.Certificate) {
-	client.Row(w, "SERIAL", "TYPE", "PRINCIPALS", "STATE", "ENDS", "REQUESTER", "ROLE", "KEY")
-	for _, one := range certificates {
-		client.Row(w, one.Serial, one.Type, strings.Join(one.Principals, ", "), one.State, one.NotAfter.UTC().Format(time.RFC3339),
-			cmdline.Requester(w, one.Requester), one.CA+"/"+one.Role, one.Fingerprint)
-	}
+var certificateTable = cmdline.Table[sshapi.Certificate]{
+	cmdline.ID("SERIAL", func(c sshapi.Certificate) string { return c.Serial }),
+	cmdline.Text("TYPE", func(c sshapi.Certificate) string { return c.Type }),
+	cmdline.Text("PRINCIPALS", func(c sshapi.Certificate) string { return strings.Join(c.Principals, ", ") }),
+	cmdline.State(nil, func(c sshapi.Certificate) string { return c.State }),
+	cmdline.Time("EXPIRES", "", func(c sshapi.Certificate) time.Time { return c.NotAfter }),
+	cmdline.Text("REQUESTER", func(c sshapi.Certificate) string { return cmdline.Requester(c.Requester) }),
+	cmdline.Text("ROLE", func(c sshapi.Certificate) string { return c.CA + "/" + c.Role }),
+	cmdline.Text("KEY", func(c sshapi.Certificate) string { return c.Fingerprint }),
 }
 
 func showCommand() *cobra.Command {
@@ -175,7 +184,7 @@ func showCommand() *cobra.Command {
 		isSerial := err == nil
 		query := url.Values{"q": {word}, "expired": {strconv.FormatBool(isSerial)}}
 		listing := client.Listing[sshapi.Certificate]{
-			Noun: "SSH certificate", List: sshapi.ListCertificates.Operation, Member: "certificates", Print: printList,
+			Noun: "SSH certificate", List: sshapi.ListCertificates.Operation, Member: "certificates", Table: certificateTable,
 		}
 
 		found, err := listing.Only(c, &v.API, word, query, func(one sshapi.Certificate) bool {
@@ -193,13 +202,13 @@ func showCommand() *cobra.Command {
 
 func printCertificate(w io.Writer, one sshapi.Certificate) {
 	client.Row(w, "serial", one.Serial)
-	client.Row(w, "state", one.State)
+	cmdline.States{}.PrintRow(w, one.State)
 	client.Row(w, "type", one.Type)
 	client.Row(w, "principals", strings.Join(one.Principals, ", "))
 	client.Row(w, "key ID", one.KeyID)
 	client.Row(w, "key", one.Fingerprint)
 	client.Row(w, "role", one.CA+"/"+one.Role)
-	client.Row(w, "requester", cmdline.Requester(w, one.Requester))
+	client.Row(w, "requester", cmdline.RequesterWithNotation(one.Requester))
 	client.Row(w, "valid from", one.NotBefore.UTC().Format(time.RFC3339))
 	client.Row(w, "valid until", one.NotAfter.UTC().Format(time.RFC3339))
 	client.Row(w, "extensions", strings.Join(one.Extensions, ", "))

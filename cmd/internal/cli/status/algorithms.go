@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,6 +12,7 @@ import (
 	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
+	"chancery/cmd/internal/cmdline"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile/userfile"
 	"chancery/ops/algorithms"
@@ -85,19 +85,36 @@ func printAlgorithms(w io.Writer, r *algorithms.Report) {
 			r.LastClassical.Format(time.DateOnly))
 	}
 
-	plaintext.Printf(w, "\nKEY ALGORITHM\tRESISTANT\tCERTIFICATES\tCAS\tHSM KEYS\n")
-	for _, u := range r.Algorithms {
-		client.Row(w, u.Algorithm, string(u.Resistant), strconv.Itoa(u.Certificates), strconv.Itoa(u.CAs), strconv.Itoa(u.Keys))
-	}
+	plaintext.Printf(w, "\n")
+	algorithmTable.Print(w, r.Algorithms)
+	plaintext.Printf(w, "\n")
+	groupTable.Print(w, r.Groups)
+	plaintext.Printf(w, "\n")
+	caTable.Print(w, r.CAs)
+}
 
-	plaintext.Printf(w, "\nISSUER\tPROFILE\tKEY\tSIGNATURE\tRESISTANT\tCERTIFICATES\tLAST EXPIRES\n")
-	for _, g := range r.Groups {
-		client.Row(w, g.Issuer, g.Profile, g.Key, g.Signature, string(g.Resistant), strconv.Itoa(g.Certificates),
-			g.LastExpiry.Format(time.DateOnly))
-	}
+var algorithmTable = cmdline.Table[algorithms.Use]{
+	cmdline.Text("KEY ALGORITHM", func(u algorithms.Use) string { return u.Algorithm }),
+	cmdline.Text("RESISTANT", func(u algorithms.Use) string { return string(u.Resistant) }),
+	cmdline.Number("CERTIFICATES", func(u algorithms.Use) int { return u.Certificates }),
+	cmdline.Number("CAS", func(u algorithms.Use) int { return u.CAs }),
+	cmdline.Number("HSM KEYS", func(u algorithms.Use) int { return u.Keys }),
+}
 
-	plaintext.Printf(w, "\nCA\tKEY\tSIGNATURE\tRESISTANT\tEXPIRES\n")
-	for _, c := range r.CAs {
-		client.Row(w, c.Name, c.Key, c.Signature, string(c.Resistant), c.NotAfter.Format(time.DateOnly))
-	}
+var groupTable = cmdline.Table[algorithms.Group]{
+	cmdline.Text("ISSUER", func(g algorithms.Group) string { return g.Issuer }),
+	cmdline.Text("PROFILE", func(g algorithms.Group) string { return g.Profile }).Minor(),
+	cmdline.Text("KEY", func(g algorithms.Group) string { return g.Key }),
+	cmdline.Text("SIGNATURE", func(g algorithms.Group) string { return g.Signature }),
+	cmdline.Text("RESISTANT", func(g algorithms.Group) string { return string(g.Resistant) }),
+	cmdline.Number("CERTIFICATES", func(g algorithms.Group) int { return g.Certificates }),
+	cmdline.Text("LAST EXPIRES", func(g algorithms.Group) string { return g.LastExpiry.Format(time.DateOnly) }),
+}
+
+var caTable = cmdline.Table[algorithms.CA]{
+	cmdline.Text("CA", func(c algorithms.CA) string { return c.Name }),
+	cmdline.Text("KEY", func(c algorithms.CA) string { return c.Key }),
+	cmdline.Text("SIGNATURE", func(c algorithms.CA) string { return c.Signature }),
+	cmdline.Text("RESISTANT", func(c algorithms.CA) string { return string(c.Resistant) }),
+	cmdline.Text("EXPIRES", func(c algorithms.CA) string { return c.NotAfter.Format(time.DateOnly) }),
 }

@@ -91,19 +91,29 @@ func fetch(ctx context.Context, r *client.Remote) (client.Reply[api.Status], err
 	return reply, err
 }
 
+var jobTable = cmdline.Table[api.Job]{
+	cmdline.Text("JOB", func(j api.Job) string { return j.Name }),
+	cmdline.State(nil, func(j api.Job) string { return j.State }),
+	cmdline.Text("SUMMARY", func(j api.Job) string { return j.Summary }),
+}
+
+var expiryTable = cmdline.Table[api.End]{
+	cmdline.Time("EXPIRES WITHIN 30 DAYS", "", func(e api.End) time.Time { return e.At }),
+	cmdline.Text("KIND", func(e api.End) string { return e.Kind }).Minor(),
+	cmdline.ID("NAME", func(e api.End) string { return e.Name }),
+	cmdline.Text("RENEWAL", func(e api.End) string {
+		if e.Renews {
+			return "automatic"
+		}
+		return "manual"
+	}),
+}
+
 // show prints a status. Unless all is set, consequences are folded into their cause.
 func show(w io.Writer, s api.Status, all bool) {
 	line := func(format string, args ...any) { plaintext.Printf(w, format+"\n", args...) }
 
-	remedyLabel, expires := "cure", "ENDS" // as released, for scripts
-	if cmdline.IsTerminal(w) {
-		remedyLabel, expires = "fix", "EXPIRES"
-	}
-
-	line("JOB\tSTATE\tSUMMARY")
-	for _, j := range s.Jobs {
-		line("%s\t%s\t%s", j.Name, j.State, j.Summary)
-	}
+	jobTable.Print(w, s.Jobs)
 
 	consequences := map[string][]string{} // their checks, by the check of the cause
 	for _, f := range s.Findings {
@@ -115,7 +125,7 @@ func show(w io.Writer, s api.Status, all bool) {
 			continue
 		}
 
-		line("\n%s (%s): %s", strings.ToUpper(f.Severity), f.Job, f.Text)
+		line("\n%s (%s): %s", cmdline.Colored(w, strings.ToUpper(f.Severity)), f.Job, f.Text)
 		if len(f.Affects) > 0 {
 			line("  affects: %s", strings.Join(f.Affects, ", "))
 		}
@@ -123,11 +133,9 @@ func show(w io.Writer, s api.Status, all bool) {
 			line("  consequences: %s (--all lists them)", strings.Join(slices.Compact(slices.Sorted(slices.Values(checks))), ", "))
 		}
 		if f.Remedy != "" {
-			line("  %s: %s", remedyLabel, doclink.AsCommands(f.Remedy))
+			line("  fix: %s", doclink.AsCommands(f.Remedy))
 		}
-		if cmdline.IsTerminal(w) {
-			line("  help: %s", helpCommand(f.Check))
-		}
+		line("  help: %s", helpCommand(f.Check))
 	}
 
 	for _, n := range s.Notes {
@@ -136,15 +144,8 @@ func show(w io.Writer, s api.Status, all bool) {
 	}
 
 	if len(s.Ends) > 0 {
-		line("\n%s WITHIN 30 DAYS\tKIND\tNAME\tRENEWAL", expires)
-	}
-
-	for _, e := range s.Ends {
-		renewal := "needs a person"
-		if e.Renews {
-			renewal = "automatic"
-		}
-		line("%s\t%s\t%s\t%s", e.At.Format(time.RFC3339), e.Kind, e.Name, renewal)
+		line("")
+		expiryTable.Print(w, s.Ends)
 	}
 }
 

@@ -8,22 +8,13 @@ import (
 	"chancery/test/kit/expect"
 )
 
-type terminal struct{ strings.Builder }
-
-func (*terminal) TerminalWidth() int { return 120 }
-
-func TestOnlyATerminalGetsTheHelpLine(t *testing.T) {
+func TestFindingHasItsFixAndItsHelp(t *testing.T) {
 	status := api.Status{Findings: []api.Finding{{Check: "no-backup", Remedy: "see docs/operating/backup.md"}}}
 
-	var screen terminal
-	show(&screen, status, false)
-	expect.Contains(t, "the screen", screen.String(),
+	var out strings.Builder
+	show(&out, status, false)
+	expect.Contains(t, "the status", out.String(),
 		"  fix: see \"chancery docs operating/backup\"\n  help: chancery docs reference/health-checks#no-backup\n")
-
-	var pipe strings.Builder
-	show(&pipe, status, false)
-	expect.Contains(t, "the pipe", pipe.String(), "  cure: see ")
-	expect.Lacks(t, "the pipe", pipe.String(), "help:")
 }
 
 func TestConsequencesAreFoldedIntoTheirCause(t *testing.T) {

@@ -94,7 +94,9 @@ func (t *tracer) run(c *cobra.Command, args []string) error {
 	var found opsapi.Descendants
 	err := t.view.Show(c, search, func(w io.Writer, response opsapi.Descendants) {
 		found = response
-		printRows(w, found.Descendants)
+		if len(found.Descendants) > 0 {
+			descendantTable.Print(w, found.Descendants)
+		}
 	})
 	if err != nil || t.view.JSON {
 		return err
@@ -119,20 +121,12 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 	return since, nil
 }
 
-func printRows(w io.Writer, rows []lineage.Descendant) {
-	if len(rows) == 0 {
-		return
-	}
-
-	plaintext.Printf(w, "KIND\tNAMES\tEXPIRES\tTHROUGH\tID\n")
-	for _, d := range rows {
-		expires := "never"
-		if !d.Expires.IsZero() {
-			expires = d.Expires.UTC().Format(time.RFC3339)
-		}
-		names := plaintext.Clip(strings.Join(d.Names, ", "), 60)
-		plaintext.Printf(w, "%s\t%s\t%s\t%s\t%s\n", d.Kind, names, expires, d.Through, d.ID)
-	}
+var descendantTable = cmdline.Table[lineage.Descendant]{
+	cmdline.Text("KIND", func(d lineage.Descendant) string { return string(d.Kind) }),
+	cmdline.Text("NAMES", func(d lineage.Descendant) string { return plaintext.Clip(strings.Join(d.Names, ", "), 60) }),
+	cmdline.Time("EXPIRES", "never", func(d lineage.Descendant) time.Time { return d.Expires }),
+	cmdline.Text("THROUGH", func(d lineage.Descendant) string { return d.Through }),
+	cmdline.ID("ID", func(d lineage.Descendant) string { return d.ID }),
 }
 
 // printNotes says what the table does not show.
@@ -147,9 +141,7 @@ func printNotes(w io.Writer, credential string, found opsapi.Descendants) {
 
 	if len(found.Untraced) > 0 {
 		plaintext.Printf(w, "--revoke leaves these to you, as they may not descend from it, or a service account depends on them:\n")
-		table := cmdline.NewTable(w)
-		printRows(table, found.Untraced)
-		_ = table.Flush() // nobody can be told that standard error has failed
+		descendantTable.Print(w, found.Untraced)
 
 		if slices.ContainsFunc(found.Untraced, func(d lineage.Descendant) bool { return d.Kind == lineage.CertificateKind }) {
 			plaintext.Printf(w,

@@ -38,6 +38,20 @@ func policyOf(kind, name string, builtIn bool) string {
 	return kind + " " + name
 }
 
+// pathRow is a login or a mount.
+type pathRow struct {
+	path, kind, policy, issuer string
+	roles                      []string
+}
+
+var pathTable = cmdline.Table[pathRow]{
+	cmdline.Text("PATH", func(r pathRow) string { return r.path }),
+	cmdline.Text("TYPE", func(r pathRow) string { return r.kind }),
+	cmdline.Text("POLICY", func(r pathRow) string { return r.policy }),
+	cmdline.Text("ROLES", func(r pathRow) string { return strings.Join(r.roles, ", ") }),
+	cmdline.Text("ISSUER", func(r pathRow) string { return r.issuer }),
+}
+
 func listCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "list", Short: "List the logins of programs and the mounts of Vault's API",
@@ -45,17 +59,18 @@ func listCommand() *cobra.Command {
 	}
 
 	return client.ListCommand(c, adminapi.ListAuth, func(w io.Writer, all adminapi.Auth) {
-		client.Row(w, "PATH", "TYPE", "POLICY", "ROLES", "ISSUER")
+		var rows []pathRow
 		for _, l := range all.Logins {
-			client.Row(w, "auth/"+l.Path, string(l.Method), policyOf("login", l.Name, l.BuiltIn), strings.Join(l.Roles, ", "), l.Issuer)
+			rows = append(rows, pathRow{"auth/" + l.Path, string(l.Method), policyOf("login", l.Name, l.BuiltIn), l.Issuer, l.Roles})
 		}
 
 		for _, m := range all.Mounts {
 			if m.Intermediate {
 				m.Roles = append(m.Roles, "(intermediate)")
 			}
-			client.Row(w, m.Path, m.Type, policyOf("mount", m.Name, m.BuiltIn), strings.Join(m.Roles, ", "), m.Issuer)
+			rows = append(rows, pathRow{m.Path, m.Type, policyOf("mount", m.Name, m.BuiltIn), m.Issuer, m.Roles})
 		}
+		pathTable.Print(w, rows)
 	})
 }
 
@@ -64,6 +79,14 @@ func showCommand() *cobra.Command {
 		Use: "show NAME", Short: "Print the policy of a login as JSON, for chancery apply", Example: "  chancery workload show k8s",
 		Long: "NAME is in the column POLICY of the list. A built-in login has none. For a mount, use chancery policy show mount NAME.",
 	})
+}
+
+var refusalTable = cmdline.Table[workload.Refusal]{
+	cmdline.Time("TIME", "", func(r workload.Refusal) time.Time { return r.At }),
+	cmdline.ID("ID", func(r workload.Refusal) string { return r.ID }),
+	cmdline.Text("PATH", func(r workload.Refusal) string { return r.Path }),
+	cmdline.Text("REQUESTER", func(r workload.Refusal) string { return cmp.Or(cmdline.Requester(r.Requester), r.Address) }),
+	cmdline.Text("ANSWER", func(r workload.Refusal) string { return r.Told }),
 }
 
 // RefusalsCommand returns the command refusals of a group, which reads them at a path of the API.
@@ -81,13 +104,7 @@ func RefusalsCommand(group string, op api.Query[adminapi.RefusalList], short str
 			return showRefusal(c, &v, op, args[0])
 		}
 
-		return v.Show(c, op, func(w io.Writer, list adminapi.RefusalList) {
-			client.Row(w, "TIME", "ID", "PATH", "REQUESTER", "ANSWER")
-			for _, r := range list.Refusals {
-				who := cmp.Or(cmdline.RequesterOrNotation(w, r.Requester), r.Address)
-				client.Row(w, r.At.Format(time.RFC3339), r.ID, r.Path, who, r.Told)
-			}
-		})
+		return v.Show(c, op, func(w io.Writer, list adminapi.RefusalList) { refusalTable.Print(w, list.Refusals) })
 	}
 
 	v.Flags(c)
@@ -110,7 +127,7 @@ func showRefusal(c *cobra.Command, v *client.View, op api.Query[adminapi.Refusal
 	return v.PrintItem(c, r, func(w io.Writer) {
 		client.Row(w, "time", r.At.Format(time.RFC3339))
 		client.Row(w, "path", r.Path)
-		client.Row(w, "requester", cmdline.RequesterWithNotation(w, r.Requester))
+		client.Row(w, "requester", cmdline.RequesterWithNotation(r.Requester))
 		client.Row(w, "address", r.Address)
 		client.Row(w, "answer", r.Told)
 		if r.Cause != "" {

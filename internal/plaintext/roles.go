@@ -5,31 +5,6 @@ import (
 	"strings"
 )
 
-// Requester puts the audit log's notation for a caller into words: machine:shop/officer:ada is "shop (created by ada)".
-func Requester(notation string) string {
-	kind, name, _ := strings.Cut(notation, ":")
-	switch {
-	case notation == "admin-token" || notation == "api:admin-token":
-		return "the admin token"
-	case kind == "officer":
-		return name
-	case kind == "oidc":
-		return name + " (single sign-on)"
-	case kind != "machine":
-		return notation
-	}
-
-	name, owner, owned := strings.Cut(name, "/")
-	if name == "@cli" {
-		return Requester(owner) + " (command line)"
-	}
-	if !owned {
-		return name
-	}
-
-	return name + " (created by " + Requester(owner) + ")"
-}
-
 // roleWords has the names that users see for the roles that are stored as sealer and opener.
 var roleWords = map[string]string{"sealer": "encrypt", "opener": "decrypt"}
 
