@@ -86,7 +86,7 @@ func New(cfg Config) (*Server, error) {
 
 	switch {
 	case cfg.Authority == nil, cfg.Ledger == nil, cfg.Storage == (Storage{}):
-		return nil, errors.New("acme: Authority, Ledger and Storage must be set")
+		return nil, errors.New("acme: Config.Authority, Config.Ledger and Config.Storage must be set")
 	case len(cfg.NonceKey) != 32:
 		return nil, errors.New("acme: NonceKey must have 32 bytes")
 	}

@@ -119,7 +119,7 @@ type Approvals struct {
 // NewApprovals checks cfg.
 func NewApprovals(cfg Config) (*Approvals, error) {
 	if cfg.Ledger == nil || cfg.Storage == nil {
-		return nil, errors.New("admin: Ledger and Storage must be set")
+		return nil, errors.New("admin: Config.Ledger and Config.Storage must be set")
 	}
 	if err := cfg.UserLists.Current().Check(); err != nil {
 		return nil, fmt.Errorf("officers: %w", err)

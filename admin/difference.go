@@ -82,7 +82,7 @@ func joinQuoted(items []string, between string) string {
 
 func presence(is bool) string {
 	if is {
-		return "on the roster"
+		return "has access"
 	}
 	return ""
 }

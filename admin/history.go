@@ -342,7 +342,7 @@ func (h History) Successor(p UserListParameters) (quorum.UserList, error) {
 	before, _ := quorum.ParseHash(p.Before)
 	asked, known := h.WithDigest(before)
 	if !known || !h.Tenure().Includes(before) {
-		return quorum.UserList{}, errors.New("the roster of the officers changed")
+		return quorum.UserList{}, errors.New("the users or approval rules changed")
 	}
 
 	if before == h.Current().Digest() {

@@ -198,7 +198,7 @@ func (b *Approvals) carryOut(ctx context.Context, j job) (result any, err error)
 		return nil, err
 	}
 	if f.whyOutdated(j.p, j.rec.Parameters) != "" {
-		return nil, errors.New("the roster of the officers changed before it was carried out; ask again")
+		return nil, errors.New("the users or approval rules changed before it was carried out; ask again")
 	}
 
 	action := b.cfg.Actions[j.p.Action]

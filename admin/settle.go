@@ -80,7 +80,7 @@ func (f inForce) whyOutdated(p quorum.Proposal, parameters []byte) string {
 	case p.UserList == f.digest:
 		return ""
 	case !f.tenure.Includes(p.UserList):
-		return "the roster of the officers changed"
+		return "the users or approval rules changed"
 	case p.Action == quorum.ChangeUserList:
 		return whyUnfit(f.history, parameters)
 	}

@@ -6,7 +6,7 @@ import "fmt"
 // docs/reference/encoding-tables.md from their comments, and cmd/chancery-verify has its own copy. A new number also raises
 // [NewestFormat].
 
-// Kind is the role of an entry in the ledger.
+// Kind is the role of an entry in the audit log.
 type Kind uint8
 
 // The kinds of entries. Append-only.
@@ -15,7 +15,7 @@ const (
 	KindGenesis Kind = 0
 	// a key is about to be used: key, purpose, algorithm, message hash and length, requester and context
 	KindIntent Kind = 1
-	// the signature was made, verified and recorded: hashes of intent, signature and artefact, and the attempts
+	// the signature was made, verified and recorded: hashes of intent, signature and result, and the attempts
 	KindDone   Kind = 2
 	KindFailed Kind = 3 // the HSM was never called, or gave no signature that verifies
 	// nothing was released. The outcome is unknown, unless `reason` is `a signature was made and not released`
@@ -54,10 +54,10 @@ const (
 	OpTimestamp    Op = 6  // signed attributes over a TSTInfo, RFC 3161 §2.4.2
 	OpCode         Op = 7  // a code-signing format's fixed frame
 	OpKeyProof     Op = 8  // the key-proof text: a key proves that it is present
-	OpKeyGenerate  Op = 9  // a key was generated in one member
-	OpKeyReplicate Op = 10 // a key was copied to another member, wrapped
+	OpKeyGenerate  Op = 9  // a key was generated in one HSM
+	OpKeyReplicate Op = 10 // a key was copied to another HSM, wrapped
 	OpKeyDestroy   Op = 11 // every copy of a key was destroyed
-	OpHSMAdd       Op = 12 // an HSM member joined the cluster
+	OpHSMAdd       Op = 12 // an HSM joined the cluster
 	// a certificate was revoked, RFC 5280 §5.3.1. If its issuance has no entry, `state` is `lost` in a recovery, or `unrecorded` if only
 	// a signer's journal has it
 	OpRevoke Op = 13
@@ -66,15 +66,15 @@ const (
 	OpCounts Op = 14
 	// rows of the database were accepted as they are (state `rows-adopted`), or repaired (`rows-repaired`)
 	OpConfig         Op = 15
-	OpHSMState       Op = 32 // an HSM member was drained, fenced, admitted or removed
+	OpHSMState       Op = 32 // an HSM was drained, fenced, admitted or removed
 	OpKeyState       Op = 33 // a key was disabled, enabled or quarantined
 	OpKeyAdopt       Op = 34 // an existing key was adopted in place
 	OpKeyImport      Op = 35 // a key came in from outside, wrapped
-	OpKeyDrift       Op = 36 // a key on a member differs from its generation entry, or matches it again
+	OpKeyDrift       Op = 36 // a key on an HSM differs from its generation entry, or matches it again
 	OpBackup         Op = 37 // keys were wrapped for a backup recipient
 	OpRestore        Op = 38 // keys of a predecessor were restored from a backup
 	OpSecret         Op = 39 // a secret of the server was derived from an AES key, NIST SP 800-108r1
-	OpRecovery       Op = 40 // the ledger continues from an older database, as the officers decided
+	OpRecovery       Op = 40 // the audit log continues from an older database, as the officers decided
 	OpUserList       Op = 41 // the user list changed, as the previous officers decided: users, roles, keys, quorum
 	OpServiceAccount Op = 42 // an API token or client certificate got access, or lost it
 	OpEnrol          Op = 43 // a link to enrol a passkey was made, used or withdrawn
@@ -82,7 +82,7 @@ const (
 	OpACME           Op = 56 // an administrator changed ACME state: an external account key, an account, renewal times
 	OpReport         Op = 57 // a report on an issuer, or a list to revoke, was stored: the report's hash
 	OpIssuerRenew    Op = 55 // an issuer has a new certificate for its key, from an external CA
-	OpActivate       Op = 52 // officers gave their shares: an offline HSM member can sign, until a time
+	OpActivate       Op = 52 // officers gave their shares: an offline HSM can sign, until a time
 	OpDeactivate     Op = 53 // such an activation ended
 	OpErase          Op = 48 // personal values of entries were erased
 	OpRefusals       Op = 49 // how often policy or authentication refused, per kind and minute
@@ -98,7 +98,7 @@ const (
 	// a key was wrapped to an outside public key, as the officers decided. `recipient` is the SHA-256 of that key's SPKI in hex, and
 	// `subject` is the SHA-256 of the result
 	OpKeyExport Op = 70
-	OpHSMDevice Op = 71 // a device with another serial number proved that it holds a member's keys
+	OpHSMDevice Op = 71 // a device with another serial number proved that it holds an HSM's keys
 	// the list of TLS endpoints that the server connects to was replaced; `asked` commits to the new list
 	OpEndpoints Op = 72
 	// the officers replaced lost HSMs. `warrant` has the act `replace-hsms INDEX ROOT KEY`: the tree before this entry, and the SHA-256
@@ -120,7 +120,7 @@ const (
 	// `ssh_key` is revoked permanently; or `ssh_serial` or `ssh_key_id` is revoked under each of `ssh_cas`, whose certificates expire
 	// by `not_after`
 	OpSSHRevoke Op = 93
-	// an SSH certificate of a user (OpenSSH, PROTOCOL.certkeys). `profile` is the digest of the CA's policy, and the artefact is the
+	// an SSH certificate of a user (OpenSSH, PROTOCOL.certkeys). `profile` is the digest of the CA's policy, and the result is the
 	// certificate's wire format
 	OpSSHUser     Op = 86
 	OpSSHHost     Op = 87 // an SSH certificate of a host
@@ -237,7 +237,7 @@ const (
 	TagRandom         Tag = 1   // 32 bytes
 	TagMode           Tag = 2   // u8: ModeDev or ModeProduction
 	TagDomain         Tag = 3   // text: operator domain, host part of the checkpoint origin
-	TagPrevious       Tag = 4   // text: last checkpoint of the predecessor ledger
+	TagPrevious       Tag = 4   // text: last checkpoint of the previous audit log
 	TagCheckpointKeys Tag = 5   // list of SPKI DER (RFC 5280 §4.1.2.7)
 	TagRoster         Tag = 6   // 32 bytes: digest of the user list
 	TagActs           Tag = 7   // list of text: the acts that genesis allows
@@ -257,37 +257,37 @@ const (
 	TagBuild          Tag = 29  // text: version of the program
 	TagCRLNumber      Tag = 30  // u64 (RFC 5280 §5.2.3)
 	TagThisUpdate     Tag = 31  // u64: seconds since 1970 (RFC 5280 §5.1.2.4)
-	TagCovers         Tag = 32  // u64: the ledger size up to which revocations are contained
+	TagCovers         Tag = 32  // u64: the audit log size up to which revocations are contained
 	TagIntentHash     Tag = 48  // 32 bytes: Merkle leaf hash of the intent
 	TagSignature      Tag = 49  // 32 bytes: SHA-256 of the signature
-	TagArtefact       Tag = 50  // 32 bytes: SHA-256 of the finished artefact
-	TagAttempts       Tag = 51  // list of (text member, u32 count): tries per member
+	TagArtefact       Tag = 50  // 32 bytes: SHA-256 of the finished result
+	TagAttempts       Tag = 51  // list of (text HSM, u32 count): tries per HSM
 	TagReason         Tag = 64  // text: why (failed, orphan), or the CRLReason name
 	TagKeyName        Tag = 65  // text: name of the key in the cluster
-	TagMember         Tag = 66  // text: name of the HSM member
+	TagMember         Tag = 66  // text: name of the HSM
 	TagSerialNumber   Tag = 67  // text: token serial number (PKCS#11 CK_TOKEN_INFO)
 	TagSPKI           Tag = 68  // SPKI DER
-	TagSource         Tag = 69  // text: member that a copy came from
+	TagSource         Tag = 69  // text: HSM that a copy came from
 	TagMechanism      Tag = 70  // text: how a key was copied
-	TagCounts         Tag = 71  // list of (text member, u64 probes, u64 checkpoints, 32 bytes journal head)
+	TagCounts         Tag = 71  // list of (text HSM, u64 probes, u64 checkpoints, 32 bytes journal head)
 	TagRevokedAt      Tag = 72  // u64: seconds since 1970 (RFC 5280 §5.1.2.6)
 	TagAttributes     Tag = 73  // list of text: PKCS#11 attribute snapshot at generation
 	TagSubject        Tag = 74  // 32 bytes: digest of the object that an act concerns
-	TagState          Tag = 100 // text: the state that a member or key is in from now on
+	TagState          Tag = 100 // text: the state that an HSM or key is in from now on
 	TagAttestation    Tag = 101 // the vendor's attestation evidence for a key, as it is
 	TagManifest       Tag = 102 // 32 bytes: SHA-256 of a backup manifest
 	TagRecipient      Tag = 103 // text: name of a backup recipient
 	TagWeak           Tag = 104 // list of text: attributes of an adopted key that are weaker than ours and were accepted
 	TagCopies         Tag = 105 // list of text: every copy of a destroyed key: "member NAME token SERIAL", "backup RECIPIENT"
-	TagFindings       Tag = 106 // list of text: what differs between tokens, database and ledger; empty: no differences remain
+	TagFindings       Tag = 106 // list of text: what differs between tokens, database and audit log; empty: no differences remain
 	// list: a proposal (docs/reference/encodings.md) of the predecessor's officers, then for each vote the SHA-256 of the officer's
 	// SPKI DER ‖ signature as in TagVote
 	TagWarrant     Tag = 107
-	TagPredecessor Tag = 108 // entry 0 of the predecessor ledger
+	TagPredecessor Tag = 108 // entry 0 of the previous audit log
 	TagCount       Tag = 109 // u64: how many revocations a restore carried over
-	TagRole        Tag = 130 // text: what a member is for, if not for all keys: checkpoint
+	TagRole        Tag = 130 // text: what an HSM is for, if not for all keys: checkpoint
 	TagNotAfter    Tag = 110 // u64: seconds since 1970: expiry of a certificate that a predecessor issued
-	TagKnown       Tag = 111 // u64: size of the ledger that journal and anchors knew before a recovery
+	TagKnown       Tag = 111 // u64: size of the audit log that journal and anchors knew before a recovery
 	TagCheckpoint  Tag = 112 // the newest anchored checkpoint, a signed note, of what a recovery abandoned
 	TagCommon      Tag = 113 // u64: entries below this one were not abandoned by a recovery
 	TagVersion     Tag = 125 // u64: version of the user list that is in force from now on
@@ -303,7 +303,7 @@ const (
 	TagRefusal    Tag = 124 // text: what kind of request was refused
 	TagShard      Tag = 140 // u64: the shard of its issuer that a certificate, a revocation or a CRL belongs to; absent: 0
 	TagBaseNumber Tag = 141 // u64: of a delta CRL: the number of its base (RFC 5280 §5.2.4)
-	TagBaseCovers Tag = 142 // u64: of a delta CRL: the ledger size that its base covers; it has every change from there on
+	TagBaseCovers Tag = 142 // u64: of a delta CRL: the audit log size that its base covers; it has every change from there on
 	TagBlocked    Tag = 143 // 32 bytes: SHA-256 of the SPKI DER of a subject's key that is blocked from now on, or unblocked
 	// u64, seconds since 1970: since when the key is compromised (RFC 5280 §5.3.2). Only with the reason `keyCompromise`; a later
 	// revocation of the serial may add it, or make it earlier
@@ -335,7 +335,7 @@ const (
 	TagCallers   Tag = 33002 // list of text: action, a space, requester
 	TagNotesRoot Tag = 33003 // batch root over the hashes of the notes
 	TagNotes     Tag = 33004 // commitment: the notes, compressed
-	// 32 bytes for each use: SHA-256 of its finished artefact; absent for the operations seal, decrypt and envelope
+	// 32 bytes for each use: SHA-256 of its finished result; absent for the operations seal, decrypt and envelope
 	TagResults   Tag = 33005
 	TagWithheld  Tag = 33006 // positions u8, ascending, of the uses that released nothing
 	TagNotesOf   Tag = 33007 // u64: the intent whose remaining notes an erasure keeps

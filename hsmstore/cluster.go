@@ -82,7 +82,7 @@ func (cl *cluster) enrolledHSMs(records []HSMRecord) ([]*hsm, error) {
 	if records != nil && slices.ContainsFunc(out, func(m *hsm) bool { return m.state != Absent && m.cfg.Role != RoleOffline }) {
 		for _, c := range cl.configured {
 			if findHSM(out, c.Name) == nil {
-				cl.log.Warn("configured HSM is not enrolled; add it: chancery hsm add", "member", c.Name)
+				cl.log.Warn("configured HSM is not enrolled; add it: chancery hsm add", "hsm", c.Name)
 			}
 		}
 	}
@@ -164,7 +164,7 @@ func (cl *cluster) newHSM(cfg HSMConfig, state State) *hsm {
 	m := &hsm{
 		cfg:      c,
 		cluster:  cl,
-		log:      cl.log.With("member", c.Name),
+		log:      cl.log.With("hsm", c.Name),
 		card:     device.IsCard(c.Module),
 		serial:   c.TokenSerial,
 		state:    state,

@@ -302,7 +302,7 @@ func (co *coordinator) syncHSM(ctx context.Context, r HSMRecord, decisions uint6
 	}
 
 	if r.Standing == StandingDrained || r.Standing == StandingRemoved {
-		if err := co.cluster.deactivate(ctx, m, "another node took the member out"); err != nil {
+		if err := co.cluster.deactivate(ctx, m, "another node took the HSM out of service"); err != nil {
 			m.log.Error("the end of an activation is not recorded", "err", err)
 		}
 	}

@@ -162,7 +162,7 @@ func (dc *DriftChecker) checkPIN(ctx context.Context, m *hsm, periodic bool) err
 	// A token that admits no second process says nothing about its PIN.
 	err := dc.cluster.logins.Admit(ctx, token)
 	if err != nil && !errors.Is(err, ErrPIN) {
-		dc.log.Warn("the PIN could not be checked, and is not checked again until chancery hsm check", "member", st.Name, "err", err)
+		dc.log.Warn("the PIN could not be checked, and is not checked again until chancery hsm check", "hsm", st.Name, "err", err)
 		dc.unclearLogins.Store(st.Name, true)
 		return nil
 	}
@@ -224,7 +224,7 @@ func (dc *DriftChecker) verifyHSM(ctx context.Context, m *hsm, l *process.Link, 
 		f := Finding{Key: k.name, HSM: m.cfg.Name}
 		switch why := bad[k.id]; {
 		case !recorded[k.id]:
-			m.markDrift(k, "the ledger does not record its creation")
+			m.markDrift(k, "the audit log does not record its creation")
 		case strings.HasPrefix(why, protocol.ErrAbsent.Error()):
 			f.Kind, f.Detail = drift.Absent, why
 		case strings.HasPrefix(why, protocol.ErrUnreadable.Error()):

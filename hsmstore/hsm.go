@@ -479,11 +479,11 @@ func (m *hsm) setStateLocked(s State, err error) {
 				m.cluster.background(func(ctx context.Context) { _ = m.cluster.deactivate(ctx, m, "it is fenced") })
 			}
 		case Down, Suspect:
-			m.log.Warn("HSM member", attrs...)
+			m.log.Warn("HSM changed its state", attrs...)
 		case Up, Inactive:
-			m.log.Info("HSM member", attrs...)
+			m.log.Info("HSM changed its state", attrs...)
 		default:
-			m.log.Debug("HSM member", attrs...)
+			m.log.Debug("HSM changed its state", attrs...)
 		}
 
 		m.state, m.since = s, time.Now()

@@ -69,7 +69,7 @@ func (lc *Lifecycle) Repair(ctx context.Context, grant *admin.Grant, name, hsmNa
 		return fmt.Errorf("proving key %q on HSM %s: %w", name, hsmName, err)
 	}
 
-	lc.log.Warn("key is repaired", "key", name, "member", hsmName, "from", from.cfg.Name)
+	lc.log.Warn("key is repaired", "key", name, "hsm", hsmName, "from", from.cfg.Name)
 	return nil
 }
 

@@ -278,7 +278,7 @@ func (ms *Membership) RemoveHSM(ctx context.Context, grant *admin.Grant, name st
 
 // endCheckpointKey records that a key signs no checkpoint from here on: its HSM leaves.
 func (ms *Membership) endCheckpointKey(ctx context.Context, grant *admin.Grant, k *Key) error {
-	f := k.stateFields(KeyDestroyed, "its member leaves")
+	f := k.stateFields(KeyDestroyed, "its HSM is removed")
 	f.Hash(audit.TagGrant, grant.Hash())
 	to := record.SetKeyState{ID: k.id, From: []KeyState{KeyUnproved, KeyUsable, KeyDisabled, KeyQuarantined}, To: KeyDestroyed}
 

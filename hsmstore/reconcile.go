@@ -68,7 +68,7 @@ const (
 // nodes. [Store.Run] calls it every sweepInterval. It is unrelated to the sweep of pending requests in package admin, and to the sweeper of
 // package audit/integrity, which verifies the log.
 func (dr *signingPath) sweep(ctx context.Context, age time.Duration) {
-	n, err := dr.orphanOpenIntents(ctx, "left open when the ledger could not be written; a signature may exist", age)
+	n, err := dr.orphanOpenIntents(ctx, "left open when the audit log could not be written; a signature may exist", age)
 	if err != nil && ctx.Err() == nil {
 		dr.log.Error("open intents could not be closed", "err", err)
 	}

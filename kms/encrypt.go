@@ -475,7 +475,7 @@ func prepareRelease(ctx context.Context, s *Service, c Caller, key string, versi
 	}
 	if !backedUp {
 		return nil, Refuse(refusal.NoSuchItem,
-			"key %s has no version %d that is backed up; chancery hsm backup TOKEN --out DIR backs it up", key, version)
+			"key %s has no version %d that is backed up; chancery hsm backup NAME --out DIR backs it up", key, version)
 	}
 
 	u.version = v

@@ -38,7 +38,7 @@ func (s *Service) Current(ctx context.Context, k *Key) (Version, error) {
 	}
 
 	return Version{}, Refuse(refusal.WrongState,
-		"key %s encrypts nothing until a backup manifest has it: chancery hsm backup TOKEN --out DIR. If the HSM's vendor backs it up, "+
+		"key %s encrypts nothing until a backup manifest has it: chancery hsm backup NAME --out DIR. If the HSM's vendor backs it up, "+
 			"its encryption policy needs vendor_backup: true", k.governing().Name)
 }
 

@@ -77,7 +77,7 @@ type Problem struct {
 	Slug, Title string
 	Status      int
 	Meaning     string
-	Cure        string
+	Remedy      string
 	ManualURL   string
 	Retry       int // seconds after which a retry makes sense; 0: retrying alone does not help
 }

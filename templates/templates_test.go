@@ -24,7 +24,7 @@ func pages() map[string]templates.Page {
 		},
 		"Japanese landing": templates.Landing{Japanese: true, Dev: true, Name: evil, Issuers: []templates.Issuer{{Name: evil}}},
 		"empty landing":    templates.Landing{},
-		"problem":          templates.Problem{Slug: "bad-csr", Title: "Bad CSR", Status: 400, Meaning: "m" + evil, Cure: "c", Retry: 5},
+		"problem":          templates.Problem{Slug: "bad-csr", Title: "Bad CSR", Status: 400, Meaning: "m" + evil, Remedy: "c", Retry: 5},
 		"problem index":    templates.ProblemIndex{Problems: []templates.Problem{{Slug: "x" + evil, Title: "t"}}},
 	}
 }

@@ -26,7 +26,7 @@ func ShowPage(c Context, p templates.Page) error {
 // help returns the help page of a problem type.
 func help(k problem.Kind) templates.Problem {
 	return templates.Problem{
-		Slug: string(k.Slug), Title: k.Title, Status: k.Status, Meaning: k.Meaning, Cure: k.Remedy, Retry: k.Retry,
+		Slug: string(k.Slug), Title: k.Title, Status: k.Status, Meaning: k.Meaning, Remedy: k.Remedy, Retry: k.Retry,
 		ManualURL: doclink.Path(k.Manual()),
 	}
 }

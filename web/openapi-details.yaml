@@ -2295,7 +2295,7 @@ paths:
                   report: {type: string, format: uri}
                   proof: {type: string, format: uri, description: 'For chancery-verify --ledger ID PROOF.json REPORT.json, as soon as a checkpoint covers the entry.'}
   /api/v1/reports/{entry}:
-    parameters: [{name: entry, in: path, required: true, description: Ledger entry of the report., schema: {type: integer, minimum: 0}, example: 7}]
+    parameters: [{name: entry, in: path, required: true, description: Audit log entry of the report., schema: {type: integer, minimum: 0}, example: 7}]
     get:
       tags: [certificates]
       responses:

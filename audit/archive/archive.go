@@ -122,7 +122,7 @@ func (a *Archive) CheckLabel(ctx context.Context, ledger audit.LedgerID) error {
 }
 
 func labelOf(ledger audit.LedgerID) file {
-	return file{fmt.Sprintf("%x/%s", ledger[:8], labelFile), "the name of the ledger", audit.NoIndex}
+	return file{fmt.Sprintf("%x/%s", ledger[:8], labelFile), "the name of the audit log", audit.NoIndex}
 }
 
 // file is a file of the store, as a [FileError] describes it.

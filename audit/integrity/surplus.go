@@ -437,7 +437,7 @@ func (t *Tally) compare(c SignatureCount, e beforeSpan, w WorkerJournals, skew t
 
 	switch {
 	case !known:
-		out.Note = "not compared: the audit log does not know the key, so no artefact of this CA comes from it"
+		out.Note = "not compared: the audit log does not know the key, so nothing that this CA has issued comes from it"
 		return out
 	case purpose == audit.PurposeSecret:
 		out.Note = "not compared: keys for secrets make no signatures"

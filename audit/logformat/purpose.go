@@ -10,11 +10,11 @@ type Purpose uint8
 const (
 	PurposeIssuer     Purpose = 1  // certificates and CRLs of one issuer name
 	PurposeOCSP       Purpose = 2  // OCSP ResponseData
-	PurposeCheckpoint Purpose = 3  // checkpoints of one ledger
+	PurposeCheckpoint Purpose = 3  // checkpoints of one audit log
 	PurposeCode       Purpose = 4  // code-signing frames
 	PurposeDocument   Purpose = 5  // CMS signed attributes over a document
 	PurposeTimestamp  Purpose = 6  // CMS signed attributes over a TSTInfo
-	PurposeProbe      Purpose = 7  // the fixed probe text of one member
+	PurposeProbe      Purpose = 7  // the fixed probe text of one HSM
 	PurposeSecret     Purpose = 8  // texts that secrets of the server are derived from
 	PurposeOpenPGP    Purpose = 9  // OpenPGP signatures of version 4, RFC 9580 §5.2.4
 	PurposeDigest     Purpose = 10 // digests that callers supply

@@ -30,7 +30,8 @@ func (p *Profile) checkTemplateBounds() error {
 		return nil
 	}
 	if p.Template == "" {
-		return errors.New("ceiling: it applies only to a template; the signing limit of any other profile follows from its fields")
+		return errors.New(
+			"the field \"ceiling\" applies only to a template; the signing limit of any other profile follows from its fields")
 	}
 
 	usage, err := keyUsage(p.SigningLimit.KeyUsage)

@@ -139,7 +139,7 @@ func TestSigningLimitOfATemplate(t *testing.T) {
 	expect.Equal(t, "the stated extensions", stated.Extensions, []string{"1.2.3"})
 
 	_, err := certprofile.Read("lab", []byte(`{"keys": ["P-256"], "validity": "1d", "key_usage": ["digitalSignature"], "ceiling": {}}`))
-	expect.Error(t, "bounds without a template", err, "it applies only to a template")
+	expect.Error(t, "bounds without a template", err, "applies only to a template")
 }
 
 func TestConstrainedCAFitsItsSigningLimit(t *testing.T) {

@@ -70,7 +70,7 @@ type ImpactCase struct {
 
 // Why a certificate waits, in [ImpactCase].
 const (
-	WaitsElsewhere = "another CA, or the ledger before this one, issued it: its holder asks for a new one"
+	WaitsElsewhere = "another CA, or this CA under an earlier audit log, issued it: its holder asks for a new one"
 	WaitsCA        = "it is the certificate of a CA: officers decide about the new one"
 	WaitsHSM       = "it is for a key of the HSMs: revoke it, and the server gets a new one with the next signature"
 	WaitsOfficers  = "officers decide about each certificate of this profile"

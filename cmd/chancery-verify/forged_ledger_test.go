@@ -712,7 +712,7 @@ func TestVerifyCheats(t *testing.T) {
 			l.closing(audit.KindFailed, i, nil, nil, func(leaf *audit.Leaf, _ *audit.Fields) { leaf.Op = audit.OpCode })
 			return i
 		}},
-		"done without a signature": {"no artefact or no signature", func(l *made) uint64 {
+		"done without a signature": {"no result or no signature", func(l *made) uint64 {
 			i := l.intent(audit.OpCMS, audit.PurposeDocument, docs, []byte("x"), nil)
 			return l.closing(audit.KindDone, i, nil, nil, func(_ *audit.Leaf, f *audit.Fields) { *f = nil })
 		}},

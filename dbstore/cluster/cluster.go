@@ -12,7 +12,7 @@ func TableSet() dbstore.TableSet {
 		Protected: []dbstore.Table{
 			{Name: "hsm_key", Review: "keys"},
 			{Name: "hsm_member", Review: "HSMs"},
-			{Name: "hsm_recipient", Review: "backup tokens"},
+			{Name: "hsm_recipient", Review: "backup HSMs"},
 			{Name: "hsm_backup"},
 			{Name: "hsm_share"},
 			{Name: "hsm_user_share"},

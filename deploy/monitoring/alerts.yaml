@@ -22,20 +22,20 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Broken: {{ $labels.area }} ({{ $labels.check }})"
-          description: Run chancery status for the cause and the cure.
+          description: Run chancery status for the cause and the remedy.
       - alert: ChanceryJobAtRisk
         expr: chancery_health_findings{severity="warning"} > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "At risk: {{ $labels.area }} ({{ $labels.check }})"
-          description: Run chancery status for the cause and the cure.
+          description: Run chancery status for the cause and the remedy.
       - alert: ChanceryIssuerEnds
         expr: chancery_end_timestamp_seconds{kind=~"issuer|root"} - time() < 14 * 86400
         labels: {severity: critical}
         annotations:
           summary: "The {{ $labels.kind }} {{ $labels.name }} ends within 14 days, and all its certificates with it"
-          description: Run chancery status for the cure.
+          description: Run chancery status for the remedy.
       - alert: ChanceryCRLEnds
         expr: >-
           chancery_end_timestamp_seconds{kind="crl"} - time() < 6 * 3600
@@ -44,7 +44,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "A CRL of {{ $labels.name }} ends within 6 hours and is not being renewed"
-          description: Clients will reject the certificates of that issuer. Run chancery status for the cure.
+          description: Clients will reject the certificates of that issuer. Run chancery status for the remedy.
       - alert: ChanceryRequestsFail
         expr: >-
           sum without (code) (rate(chancery_http_requests_total{service!="probe", code="5xx"}[5m]))
@@ -60,4 +60,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Requests of the class {{ $labels.class }} keep waiting for the HSMs"
-          description: Add a member, or raise the sessions of those in hsm.members.
+          description: Add an HSM, or raise the sessions of those in hsm.members.

@@ -44,8 +44,8 @@ type Verdict string
 
 // The verdicts.
 const (
-	VerdictWrap   Verdict = "usable as a member that copies keys by wrapping"
-	VerdictNative Verdict = "usable as a native member (non-extractable keys)"
+	VerdictWrap   Verdict = "usable, with keys that are copied by wrapping"
+	VerdictNative Verdict = "usable, with keys that are not copied by wrapping (replication: native)"
 	VerdictNone   Verdict = "not usable"
 )
 

@@ -35,7 +35,7 @@ func (f Finding) String() string {
 		s += " object on"
 	}
 	if f.HSM != "" {
-		s += " member " + f.HSM
+		s += " HSM " + f.HSM
 	}
 	return s + ": " + f.Detail
 }

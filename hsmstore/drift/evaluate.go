@@ -18,7 +18,7 @@ import (
 func MissingOrigin(ctx context.Context, ledger *audit.Ledger, k record.KeyRecord) (string, error) {
 	l, err := ledger.Leaf(ctx, k.CreationEntry)
 	if errors.Is(err, audit.ErrNotFound) {
-		return fmt.Sprintf("the ledger has no entry %d", k.CreationEntry), nil
+		return fmt.Sprintf("the audit log has no entry %d", k.CreationEntry), nil
 	}
 	if err != nil {
 		return "", fmt.Errorf("reading the entry that created key %q: %w", k.Name, err)

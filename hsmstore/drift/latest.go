@@ -39,7 +39,7 @@ func (l *Latest) Record(ctx context.Context, ledger *audit.Ledger, log *slog.Log
 	var lines []string
 	for _, f := range d.Findings {
 		lines = append(lines, audit.Text(f.String(), 300))
-		log.Error("key drift", "kind", f.Kind, "key", f.Key, "member", f.HSM, "detail", f.Detail, "cure", f.Remedy)
+		log.Error("key drift", "kind", f.Kind, "key", f.Key, "hsm", f.HSM, "detail", f.Detail, "remedy", f.Remedy)
 	}
 
 	// Only a change is recorded, or every hourly check would add the same entry again.

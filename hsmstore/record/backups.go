@@ -12,7 +12,7 @@ type RecipientRecord struct {
 }
 
 // LedgersOwn is why no backup holds a probe or checkpoint key. Manifests contain this text.
-const LedgersOwn = "it belongs to this ledger; a new one gets its own"
+const LedgersOwn = "it belongs to this audit log; a new one gets its own"
 
 // BackupRecord is one key, wrapped to one recipient.
 type BackupRecord struct {

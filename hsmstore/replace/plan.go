@@ -160,7 +160,7 @@ func (p *Plan) proveKeys(ctx context.Context, ledger audit.LedgerID, rows Rows) 
 		switch at := slices.IndexFunc(blobs, func(b record.BackupRecord) bool { return b.Key == k.ID }); {
 		case k.State == record.KeyDestroyed, k.State == record.KeyUnproved, ownedByHSM(k), !p.losesAllCopies(k):
 		case at < 0:
-			p.notBack = append(p.notBack, fmt.Sprintf("key %s (%s): the backup token does not have it", k.Name, k.Purpose))
+			p.notBack = append(p.notBack, fmt.Sprintf("key %s (%s): the backup HSM does not have it", k.Name, k.Purpose))
 		default:
 			wrapped = append(wrapped, keybackup.Key{KeyRecord: k, Way: blobs[at].Way, KEK: blobs[at].KEK, Blob: blobs[at].Blob})
 		}

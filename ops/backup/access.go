@@ -220,7 +220,9 @@ func (m manifestServiceAccount) restored(seal cipher.AEAD) admin.ServiceAccount 
 
 // Lacks says what a restore cannot recover from this manifest, besides the kinds of records that no manifest holds.
 func (m *Manifest) Lacks() []string {
-	out := []string{"whatever changed after " + m.Made.UTC().Format(time.RFC3339) + "; repeat later revocations and withdrawals of access"}
+	out := []string{
+		"whatever changed after " + m.Made.UTC().Format(time.RFC3339) + "; repeat later revocations of certificates and of access",
+	}
 	if m.Version == keysOnlyVersion {
 		out = append(out, "policies, service accounts and ACME accounts, which manifests of version 1 lack. Only the built-in policies "+
 			"will be in force: run chancery apply before clients can reach the CA")

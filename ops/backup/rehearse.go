@@ -71,7 +71,7 @@ func (r *rehearsal) text() []byte {
 	}
 
 	b := fmt.Appendf(nil,
-		"# Restore rehearsal\n\n%s\n\n- at %s, in %d ms\n- manifest %s, made %s\n- SHA-256 %s, recorded by ledger %s\n"+
+		"# Restore rehearsal\n\n%s\n\n- at %s, in %d ms\n- manifest %s, made %s\n- SHA-256 %s, recorded in the audit log %s\n"+
 			"- recipient %s, token %s\n\n| key | restored | ms | why not |\n|---|---|---|---|\n",
 		verdict, r.At.Format(time.RFC3339), r.Millis, plaintext.Visible(r.Manifest), r.Made.Format(time.RFC3339), r.SHA256,
 		plaintext.Visible(r.Origin), plaintext.Visible(r.Recipient), plaintext.Visible(r.Serial))

@@ -380,7 +380,7 @@ func (c *Ceremony) Plan(h *Snapshot) (plan []CeremonyStep, _ error) {
 		if !done {
 			list = append(list, h.withoutMLDSA(s.ParametersFor(h))...)
 			for _, m := range h.OfflineHSMs(&s) {
-				list = append(list, "with the offline member "+m.Name+", which officers activate")
+				list = append(list, "with the offline HSM "+m.Name+", which officers activate")
 			}
 		}
 		plan = append(plan, CeremonyStep{What: s.What, Done: done, Acts: append([]string{}, list...)})

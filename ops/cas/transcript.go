@@ -90,7 +90,7 @@ func (t *Transcript) Verify(w io.Writer, ledger string) error {
 		return errors.New("the file does not match its SHA-256")
 	}
 
-	fmt.Fprintf(w, "%s\n\nledger        %x\nfile SHA-256  %s\nquorum        %d officers\n%s",
+	fmt.Fprintf(w, "%s\n\naudit log ID  %x\nfile SHA-256  %s\nquorum        %d officers\n%s",
 		plaintext.Visible(t.Title), genesis.Ledger, t.SHA256, t.Officers.Quorum, replaced)
 
 	for i, s := range t.Steps {
@@ -100,7 +100,7 @@ func (t *Transcript) Verify(w io.Writer, ledger string) error {
 		}
 	}
 
-	fmt.Fprintf(w, "\nOK: each step was signed by the officers and is recorded in the ledger.\n\nfile\n\n%s\n", VisibleLines(t.File))
+	fmt.Fprintf(w, "\nOK: each step was signed by the officers and is recorded in the audit log.\n\nfile\n\n%s\n", VisibleLines(t.File))
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/requesters"
 	"chancery/feature/healthcheck"
 	"chancery/internal/event"
 	"chancery/internal/phrase"
@@ -342,7 +343,7 @@ func ownerlessFinding(m admin.ServiceAccount, severity healthcheck.Severity) hea
 	return healthcheck.Finding{
 		Kind: Ownerless, Severity: severity, Subject: m.Name,
 		Text: phrase.Of("The service account %s has lost access, because its owner %s may no longer grant its roles", m.Name,
-			m.Owner),
+			requesters.InWords(m.Owner)),
 		Remedy: phrase.Of("Transfer it to the organisation with %s, or give it a new credential, then: %s",
 			"chancery service-account adopt "+m.Name, revokeCommand(m)),
 	}

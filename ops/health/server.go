@@ -243,7 +243,7 @@ func databaseFinding(err error, unwritten bool) healthcheck.Finding {
 	}
 	if unwritten {
 		f.Text = phrase.Of("Nothing is signed, revoked or decrypted, because nothing can be recorded: %s", err)
-		f.Part, f.Err, f.Public = "ledger", fmt.Errorf("ledger: %w", err), ""
+		f.Part, f.Err, f.Public = "ledger", fmt.Errorf("audit log: %w", err), ""
 	}
 
 	switch {

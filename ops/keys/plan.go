@@ -200,7 +200,7 @@ func (k Key) BackupAdvice() phrase.Phrase {
 			return phrase.Of("No backup manifest can have a version on named HSMs, so its policy needs vendor_backup: true")
 		default:
 			return phrase.Of("Version %d of %s encrypts nothing until a backup manifest has it. "+
-				"Write one with chancery hsm backup TOKEN --out DIR, or under Backups in the console", v.Number, k.Name)
+				"Write one with chancery hsm backup NAME --out DIR, or under Backups in the console", v.Number, k.Name)
 		}
 	}
 
@@ -341,7 +341,7 @@ func (p Rotation) Describe(purposes feature.Purposes) (out []phrase.Phrase) {
 	}
 
 	if p.Options.AllHSMs {
-		out = append(out, phrase.Of("New versions are copied to all HSMs and wrapped for the backup tokens"))
+		out = append(out, phrase.Of("New versions are copied to all HSMs and wrapped for the backup HSMs"))
 	}
 
 	if p.Purpose == audit.PurposeEncryption.String() {

@@ -248,7 +248,7 @@ func (n Notification) plain() string {
 	if c := n.Data.Certificate; c != nil {
 		fmt.Fprintf(&b,
 			"\r\nSerial:    %s\r\nIssuer:    %s\r\nProfile:   %s\r\nNames:     %s\r\nRequester: %s\r\nValid:     %s to %s\r\n"+
-				"Receipt:   entry %d of the ledger %s\r\nProof:     %s\r\n\r\n%s",
+				"Receipt:   entry %d of the audit log %s\r\nProof:     %s\r\n\r\n%s",
 			c.Serial, c.Issuer, c.Profile, strings.Join(c.Names, ", "), c.Requester, c.NotBefore.Format(time.RFC3339),
 			c.NotAfter.Format(time.RFC3339), c.Receipt.Index, c.Receipt.Origin, c.Receipt.ProofURL,
 			strings.ReplaceAll(c.PEM, "\n", "\r\n"))

@@ -110,7 +110,7 @@ func (k *key) completeFrom(q *request, row record.KeyRecord) bool {
 }
 
 // NotChecked begins the line of [Outcome].Back about a key that no HSM could be asked for.
-const NotChecked = "NOT CHECKED, because its HSM is away:"
+const NotChecked = "NOT CHECKED, because its HSM is unavailable:"
 
 // checkKeys leaves out the generated keys that the HSMs contradict. Others would trust a false public half, and with the
 // identifier of another key, the users of this name could use that key. The officers signed the public half of a key that was
@@ -275,10 +275,10 @@ func (r *run) backup(e *entry) (recoverypolicy.Change, error) {
 	case state == "designated" && !e.Has(audit.TagKey):
 		row, _ := recoverypolicy.First[record.PutRecipient](e.Rows)
 		put := record.PutRecipient{RecipientRecord: record.RecipientRecord{Name: name, Serial: serial, Label: row.Label}}
-		return recoverypolicy.Change{Rows: rows{put}, Says: fmt.Sprintf("backup token %s (%s)", name, serial)}, nil
+		return recoverypolicy.Change{Rows: rows{put}, Says: fmt.Sprintf("backup HSM %s (%s)", name, serial)}, nil
 	case state == "removed" && !e.Has(audit.TagKey):
 		return recoverypolicy.Change{
-			Rows: rows{record.RecipientRemoved{Name: name}}, Says: fmt.Sprintf("backup token %s is removed", name),
+			Rows: rows{record.RecipientRemoved{Name: name}}, Says: fmt.Sprintf("backup HSM %s is removed", name),
 		}, nil
 	case state != "":
 		return recoverypolicy.Change{}, recoverypolicy.ErrMismatch

@@ -54,7 +54,7 @@ var decisionKinds = []recoverypolicy.Kind{
 		Rows: rows{record.PutKey{}, record.KeyCopied{}, record.KeyGone{}, record.SetKeyState{}},
 	},
 	{
-		What: "HSMs and backup tokens", Recovery: recoverypolicy.Returns, Restore: recoverypolicy.Gone,
+		What: "HSMs and backup HSMs", Recovery: recoverypolicy.Returns, Restore: recoverypolicy.Gone,
 		Ops: ops{audit.OpHSMAdd, audit.OpHSMState, audit.OpBackup, audit.OpReplace}, // the last is refused
 		Rows: rows{record.PutHSM{}, record.SetStanding{}, record.PutShares{}, record.PutRecipient{}, record.RecipientRemoved{},
 			record.PutBackup{}},

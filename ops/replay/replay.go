@@ -325,7 +325,7 @@ func (r *run) decode(table *Table) (out []*entry) {
 	for _, l := range r.lost.Entries {
 		e, err := table.decodeEntry(l)
 		if err == nil && e.Ledger != r.id {
-			err = errors.New("it belongs to another ledger")
+			err = errors.New("it belongs to another audit log")
 		}
 		if err != nil {
 			r.notBack("entry %d, which cannot be read: %v", l.Index, err)

@@ -248,7 +248,8 @@ func (r *run) userList(e *entry) (recoverypolicy.Change, error) {
 
 	return recoverypolicy.Change{
 		Rows: rows{admin.PutUserListChange{UserListChange: c}},
-		Says: fmt.Sprintf("version %d of the people and quorum, which changes: %s", c.UserList.Version, strings.Join(differences, ", ")),
+		Says: fmt.Sprintf("version %d of the users and approval rules, which changes: %s", c.UserList.Version,
+			strings.Join(differences, ", ")),
 		Then: func(index uint64) {
 			c.Leaf = index
 			r.UserLists.Changes = append(r.UserLists.Changes, c)

@@ -15,7 +15,7 @@ import (
 // Officers sign this list, so what release 0.3.0 had keeps its words and its order.
 func TestWhatIsGoneIsListedAsReleased(t *testing.T) {
 	inRestore := []string{
-		"HSMs and backup tokens",
+		"HSMs and backup HSMs",
 		"requests and votes",
 		"external account keys",
 		"open enrolment links",

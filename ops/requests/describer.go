@@ -80,7 +80,7 @@ func (d *Describer) Describe(ctx context.Context, action string, parameters []by
 
 	history, err := d.UserLists(ctx)
 	if err != nil {
-		d.Log.Warn("a change of people is shown without its difference", "err", err)
+		d.Log.Warn("a change of users is shown without its difference", "err", err)
 		return d.declared.Describe(action, parameters)
 	}
 

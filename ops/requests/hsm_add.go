@@ -104,7 +104,7 @@ func (a HSMs) addHSM(ctx context.Context, g *admin.Grant, p admin.HSMParameters)
 
 	steps := []string{}
 	err = a.HSM.Membership.AddHSM(ctx, g, cfg, func(step string) {
-		a.Log.Info("adding HSM", "member", p.Name, "step", step)
+		a.Log.Info("adding HSM", "hsm", p.Name, "step", step)
 		steps = append(steps, step)
 	})
 	return map[string]any{"member": p.Name, "serial": p.Serial, "steps": steps}, err

@@ -44,11 +44,11 @@ func (a HSMs) checkSplit(ctx context.Context, p admin.SplitParameters) error {
 	}
 
 	if !slices.ContainsFunc(a.HSM.HSMs(), func(m hsmstore.HSMStatus) bool { return m.Name == p.HSM }) {
-		return phrase.Errorf("member: there is no HSM %q", audit.Text(p.HSM, 64))
+		return phrase.Errorf("there is no HSM %q", audit.Text(p.HSM, 64))
 	}
 	if a.DeviceSO(p.HSM) {
 		return fmt.Errorf(
-			"member: the SO of %s is opened by the vendor's quorum at the device (so_pin: device), so there is no SO PIN to split; "+
+			"the SO of %s is opened by the vendor's quorum at the device (so_pin: device), so there is no SO PIN to split; "+
 				"change who belongs to the quorum with the vendor's tools", p.HSM)
 	}
 

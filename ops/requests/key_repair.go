@@ -35,7 +35,7 @@ func (a Keys) checkRepairKey(_ context.Context, p admin.RepairParameters) error 
 	}
 	for _, k := range a.HSM.Keys() {
 		if k.Name == p.Name && !slices.Contains(k.Members, p.HSM) {
-			return phrase.Errorf("member: key %s is not on HSM %q; its HSMs are %s",
+			return phrase.Errorf("key %s is not on HSM %q; its HSMs are %s",
 				p.Name, audit.Text(p.HSM, 64), strings.Join(k.Members, ", "))
 		}
 	}

@@ -79,7 +79,7 @@ func mayGenerate(hsm *hsmstore.Store, spec hsmstore.KeySpec) error {
 	}
 	for _, name := range spec.HSMs {
 		if !slices.ContainsFunc(hsm.HSMs(), func(m hsmstore.HSMStatus) bool { return m.Name == name }) {
-			return phrase.Errorf("members: there is no HSM %q", name)
+			return phrase.Errorf("there is no HSM %q", name)
 		}
 	}
 	return hsm.Lifecycle.MayGenerate(spec)

@@ -22,7 +22,7 @@ var KeyAlgorithms = keyalg.EveryName()
 
 func readKey(parameters []byte) (p admin.KeyParameters, err error) {
 	if err := json.Unmarshal(parameters, &p, json.RejectUnknownMembers(true)); err != nil {
-		return p, errors.New("a key needs name, purpose and algorithm as strings, and optionally members as a list of strings")
+		return p, errors.New("a key needs name, purpose and algorithm as strings, and optionally \"members\", a list of the names of HSMs")
 	}
 	return p, nil
 }
@@ -50,7 +50,7 @@ func keySpec(purposes feature.Purposes, p admin.KeyParameters) (spec hsmstore.Ke
 		return spec, err
 	}
 	if purpose.ID == audit.PurposeCheckpoint && len(p.HSMs) != 1 {
-		return spec, errors.New("members: a checkpoint key never leaves its HSM; name the one that should hold it")
+		return spec, errors.New("a checkpoint key never leaves its HSM; name the one that should hold it")
 	}
 	return hsmstore.KeySpec{Name: p.Name, Purpose: purpose.ID, Algorithm: p.Algorithm, HSMs: p.HSMs}, nil
 }

@@ -38,8 +38,8 @@ func keptRows(p admin.ReplaceParameters) []request.Row {
 	}
 
 	checkpointKey := fmt.Sprintf("%x", sha256.Sum256(p.Checkpoint.SPKI))
-	continues := phrase.Of("the same ledger, after %s, with the new checkpoint key %s", after, checkpointKey)
-	joins := phrase.Of("the backup token %s (token %s), as HSM %s; it takes no more backups", p.Recipient, p.Serial, p.HSM)
+	continues := phrase.Of("the same audit log, after %s, with the new checkpoint key %s", after, checkpointKey)
+	joins := phrase.Of("the backup HSM %s (token %s), as HSM %s; it takes no more backups", p.Recipient, p.Serial, p.HSM)
 
 	return []request.Row{
 		request.Fact("Continues", continues),

@@ -176,7 +176,7 @@ func (p *past) keyThings() []thing {
 		},
 		missed: unmissed, restored: true, exported: "tenant-keys.jsonl",
 	}, {
-		kind: "HSM", covers: []string{"HSMs and backup tokens"}, id: map[string]string{"kept": "alpha", "gone": "beta"},
+		kind: "HSM", covers: []string{"HSMs and backup HSMs"}, id: map[string]string{"kept": "alpha", "gone": "beta"},
 		create: func(string) {},
 		works: func(on *site.KMS, name string) error {
 			member := map[string]string{"kept": "alpha", "gone": "beta"}[name]

@@ -243,7 +243,7 @@ func (v *verifier) closing(index uint64, l *leaf.Leaf) error {
 	s.Counts.Done++
 	artefact, ok := l.Hash(leaf.TagArtefact)
 	if _, signed := l.Hash(leaf.TagSignature); !ok || !signed {
-		return bad(index, "it records no artefact or no signature")
+		return bad(index, "it records no result or no signature")
 	}
 	if err := v.usesDone(index, in, l); err != nil {
 		return err

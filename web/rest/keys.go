@@ -198,7 +198,7 @@ func (s *KeyHandlers) requireHSM(hsm string) error {
 	if slices.ContainsFunc(s.Cluster.HSMs(), func(m hsmstore.HSMStatus) bool { return m.Name == hsm }) {
 		return nil
 	}
-	return problem.New(problem.BadProposal, "member: HSM %s does not exist; chancery hsm list shows the HSMs", problem.Quote(hsm)).
+	return problem.New(problem.BadProposal, "HSM %s does not exist; chancery hsm list shows the HSMs", problem.Quote(hsm)).
 		At("/member", "")
 }
 

@@ -241,11 +241,11 @@ func whyLeftOut(k record.KeyRecord, hsms []HSM) string {
 	case k.Adopted != nil:
 		return "it was adopted: its maker has it"
 	case k.Confined:
-		return "its members were named when it was created: it lives there alone"
+		return "its HSMs were named when it was created, and it exists only there"
 	case k.Algorithm == keyalg.Ed25519:
 		return "modules do not wrap Ed25519 keys"
 	case !slices.ContainsFunc(hsms, func(m HSM) bool { return m.Wraps && slices.Contains(k.Members, m.Name) }):
-		return "its members cannot give it wrapped: use their vendor's backup"
+		return "its HSMs cannot wrap it; use their vendor's backup"
 	}
 
 	return ""

@@ -67,7 +67,7 @@ func (s *Service) VerifyBackup(ctx context.Context, name string) ([]transfer.Bac
 }
 
 // ErrTokenUnavailable means that a backup HSM or its PIN is not on this machine.
-var ErrTokenUnavailable = errors.New("the backup token is not connected")
+var ErrTokenUnavailable = errors.New("the backup HSM is not connected")
 
 // unavailableError is an [ErrTokenUnavailable] with the words of its cause.
 type unavailableError struct{ error }

@@ -273,7 +273,7 @@ func (c *collections) remove(one *collection) {
 // WaitAtDevice puts a ceremony that waits for the vendor's quorum on the list of [Collector.Collecting] and notifies the officers. done
 // removes it from the list.
 func (sc *Collector) WaitAtDevice(hsm, token string) (done func()) {
-	sc.log.Warn("HSM "+hsm+" waits for the vendor's quorum at the device (token "+token+")", "member", hsm,
+	sc.log.Warn("HSM "+hsm+" waits for the vendor's quorum at the device (token "+token+")", "hsm", hsm,
 		"at_most", process.DeviceTimeout)
 
 	one := &collection{

@@ -235,7 +235,7 @@ func (p *OnDevices) VerifyAll() {
 }
 
 const (
-	AsNative   = "**usable as a native member"
+	AsNative   = "**usable, with keys that are not copied"
 	NativeYAML = "      replication: native\n"
 )
 

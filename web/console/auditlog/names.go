@@ -34,7 +34,7 @@ type names struct {
 func (rd *Reader) names(ctx context.Context, v *kit.View) names {
 	warn := func(err error) {
 		if err != nil && !errors.Is(err, audit.ErrNotFound) && !refusal.Is(err, refusal.NoSuchItem) {
-			v.Site.Log.Warn("a hash in the ledger could not be resolved to a name", "err", err)
+			v.Site.Log.Warn("a hash in the audit log could not be resolved to a name", "err", err)
 		}
 	}
 

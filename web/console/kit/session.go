@@ -88,7 +88,7 @@ func (m *Sessions) Find(r *Request, touch bool) (*Session, error) {
 	}
 
 	if !known {
-		r.Site.Log.Info("signed out: the roster changed", "id", r.ID, "officer", s.Subject)
+		r.Site.Log.Info("signed out: the users or approval rules changed", "id", r.ID, "officer", s.Subject)
 		if err := m.Store.Write(ctx, sessions.Close{ID: s.ID}); err != nil {
 			r.Site.Log.Warn("a session could not be removed; it is refused all the same", "id", r.ID, "err", err)
 		}

@@ -2,7 +2,6 @@ package approve
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -42,7 +41,12 @@ func (a *Proposal) printPolicyChanges(ctx context.Context, w io.Writer, r *clien
 		for _, c := range jsondiff.Changes(before, change.Document) {
 			fields = append(fields, admin.Difference{What: c.Path, Before: jsondiff.InWords(c.Before), After: jsondiff.InWords(c.After)})
 		}
-		printFields(w, fmt.Sprintf("Changes of %s %s, compared with what the server has in force", change.Kind, change.Name), fields)
+
+		policy := change.Kind + " " + change.Name
+		if change.Name == change.Kind {
+			policy = "the " + change.Kind + " policy"
+		}
+		printFields(w, "Changes of "+policy+", compared with what the server has in force", fields)
 	}
 }
 

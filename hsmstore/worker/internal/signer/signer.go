@@ -521,7 +521,7 @@ func (w *worker) learnUserLists(f protocol.Frame) {
 
 	var c protocol.UserListChain
 	if err := json.Unmarshal(f.Payload, &c); err != nil {
-		w.fail(protocol.Faultf(protocol.ExitProtocol, "rosters: %v", err))
+		w.fail(protocol.Faultf(protocol.ExitProtocol, "lists of users: %v", err))
 		return
 	}
 
