@@ -12,34 +12,46 @@ import (
 // KeyRows implements [integrity.ClusterReader].
 func (s *Reader) KeyRows(ctx context.Context, fn func(integrity.KeyRow) error) error {
 	keys, err := s.Keys(ctx)
+	if err != nil {
+		return err
+	}
+
 	for _, k := range keys {
 		if err := fn(integrity.KeyRow{Name: k.Name, Purpose: k.Purpose, SPKI: k.SPKI, State: string(k.State)}); err != nil {
 			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // HSMRows implements [integrity.ClusterReader].
 func (s *Reader) HSMRows(ctx context.Context, fn func(integrity.HSMRow) error) error {
 	hsms, err := s.HSMs(ctx)
+	if err != nil {
+		return err
+	}
+
 	for _, m := range hsms {
 		if err := fn(integrity.HSMRow{Name: m.Name, Serial: m.Serial, Role: string(m.Role), Standing: string(m.Standing)}); err != nil {
 			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // RecipientRows implements [integrity.ClusterReader].
 func (s *Reader) RecipientRows(ctx context.Context, fn func(integrity.RecipientRow) error) error {
 	all, err := s.Recipients(ctx)
+	if err != nil {
+		return err
+	}
+
 	for _, r := range all {
 		if err := fn(integrity.RecipientRow{Name: r.Name, Serial: r.Serial, Leaf: r.Leaf, Removed: r.Removed}); err != nil {
 			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // BackupRows implements [integrity.ClusterReader].

@@ -108,10 +108,14 @@ func (s *Reader) PolicyVersions(ctx context.Context, kind, name string) ([]polic
 // PolicyRows implements [integrity.ApprovalReader].
 func (s *Reader) PolicyRows(ctx context.Context, fn func(integrity.PolicyRow) error) error {
 	docs, err := s.ActivePolicies(ctx)
+	if err != nil {
+		return err
+	}
+
 	for _, d := range docs {
 		if err := fn(integrity.PolicyRow{Kind: d.Kind, Name: d.Name, Digest: d.Digest(), Leaf: d.Leaf}); err != nil {
 			return err
 		}
 	}
-	return err
+	return nil
 }
