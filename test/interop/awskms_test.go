@@ -324,11 +324,11 @@ func TestAWSKMS(whole *testing.T) {
 		})
 		p.StartSigner()
 		await.Until(t, "the HSM is down with AWS's reason", func() bool {
-			return strings.Contains(once(p.OnDevices, hsmstore.Down).Why, "kms:DescribeKey")
+			return strings.Contains(awaitHSMState(p.OnDevices, hsmstore.Down).Why, "kms:DescribeKey")
 		})
 
 		p.aws.Set(func(c *fakekms.Conditions) { c.Policy = policy })
-		once(p.OnDevices, hsmstore.Up)
+		awaitHSMState(p.OnDevices, hsmstore.Up)
 		p.awaitCheck(0, "")
 	})
 
@@ -353,7 +353,7 @@ func TestAWSKMS(whole *testing.T) {
 	})
 
 	t.Step("a low quota slows clients down, and restarts nothing", func() {
-		starts := once(p.OnDevices, hsmstore.Up).Starts
+		starts := awaitHSMState(p.OnDevices, hsmstore.Up).Starts
 		throttled := p.aws.Throttled()
 		p.aws.Set(func(c *fakekms.Conditions) { c.Quotas["Sign"] = 5 })
 
@@ -368,7 +368,7 @@ func TestAWSKMS(whole *testing.T) {
 
 		p.aws.Set(func(c *fakekms.Conditions) { c.Quotas["Sign"] = 300 })
 		expect.Equal(t, "KMS has throttled", p.aws.Throttled() > throttled, true)
-		expect.Equal(t, "starts of the worker", once(p.OnDevices, hsmstore.Up).Starts, starts)
+		expect.Equal(t, "starts of the worker", awaitHSMState(p.OnDevices, hsmstore.Up).Starts, starts)
 	})
 
 	t.Step("a key that is scheduled for deletion is reported, and signs again once that is cancelled", func() {
@@ -396,12 +396,12 @@ func TestAWSKMS(whole *testing.T) {
 	})
 
 	t.Step("the replica signs while the primary Region is silent, also after a restart", func() {
-		starts := once(p.OnDevices, hsmstore.Up).Starts
+		starts := awaitHSMState(p.OnDevices, hsmstore.Up).Starts
 		before := p.signatures(replicaRegion)
 		p.aws.SetOutage(primaryRegion, fakekms.Silence)
 		p.Certificate("failover")
 		expect.Equal(t, "the replica has signed", p.signatures(replicaRegion) > before, true)
-		expect.Equal(t, "starts of the worker", once(p.OnDevices, hsmstore.Up).Starts, starts)
+		expect.Equal(t, "starts of the worker", awaitHSMState(p.OnDevices, hsmstore.Up).Starts, starts)
 		p.awaitCheck(7, "Region "+primaryRegion+" is not in use")
 
 		p.S.Stop()
@@ -415,11 +415,11 @@ func TestAWSKMS(whole *testing.T) {
 		p.aws.SetOutage(replicaRegion, fakekms.Errors)
 		_, err := p.S.Issue(p.S.Client(), p.S.Token(), "outage.example.lab")
 		expect.Error(t, "issuing during the outage", err, "503")
-		once(p.OnDevices, hsmstore.Down)
+		awaitHSMState(p.OnDevices, hsmstore.Down)
 
 		p.aws.SetOutage(primaryRegion, fakekms.None)
 		p.aws.SetOutage(replicaRegion, fakekms.None)
-		once(p.OnDevices, hsmstore.Up)
+		awaitHSMState(p.OnDevices, hsmstore.Up)
 		p.Certificate("back")
 	})
 

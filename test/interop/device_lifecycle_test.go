@@ -23,10 +23,10 @@ import (
 	"chancery/test/kit/site"
 )
 
-// once waits until member one is in a state.
-func once(p *site.OnDevices, state hsmstore.State) (m hsmapi.HSM) {
+// awaitHSMState waits until the HSM named one is in a state, and returns its status.
+func awaitHSMState(p *site.OnDevices, state hsmstore.State) (m hsmapi.HSM) {
 	p.T.Helper()
-	await.Until(p.T, "the member is "+string(state), func() bool {
+	await.Until(p.T, "the HSM is "+string(state), func() bool {
 		m = hsmapi.HSM{}
 		p.Get("hsm/members/one", &m)
 		return m.State == state
@@ -34,8 +34,8 @@ func once(p *site.OnDevices, state hsmstore.State) (m hsmapi.HSM) {
 	return m
 }
 
-// qualify has the program evaluate the device and write its profile, which the member uses from then on.
-func qualify(p *site.OnDevices, verdict string, lines []string) {
+// qualifyDevice runs hsm qualify, and configures the HSM with the profile that it writes.
+func qualifyDevice(p *site.OnDevices, verdict string, lines []string) {
 	t := p.T
 	t.Helper()
 
@@ -67,8 +67,8 @@ func qualify(p *site.OnDevices, verdict string, lines []string) {
 	}
 }
 
-// encryption seals a file and derives an AWS credential, or is refused before the vote.
-func encryption(p *site.OnDevices, possible bool) {
+// checkEncryption encrypts a file and derives an AWS credential. If the device cannot, the key is refused before the vote.
+func checkEncryption(p *site.OnDevices, possible bool) {
 	if !possible {
 		p.Says(1, "the device has no HMAC-256 keys", "key", "create", "orders", "--purpose", "sealing")
 		return
@@ -90,15 +90,15 @@ func encryption(p *site.OnDevices, possible bool) {
 		return program.Must(p.T, nil, p.Bin, args...)
 	}
 	asApp("encrypt", site.SecretFile(p.T, p.Dir, "order", "two crates"), "--key", "orders")
-	expect.Contains(p.T, "open: output", asApp("decrypt", at("order.sealed"), "--out", "-"), "two crates")
+	expect.Contains(p.T, "the decrypted file", asApp("decrypt", at("order.sealed"), "--out", "-"), "two crates")
 	if out := asApp("service-account", "aws-key"); !strings.Contains(out, "CHANCERY") {
 		p.T.Errorf("the access key: %s", out)
 	}
 }
 
-// newAndLostKeys has the running worker notice a key's generation and destruction. Then another tool deletes a key, and the
-// server restarts with the device behind the fault module.
-func newAndLostKeys(p *site.OnDevices) {
+// checkNewAndLostKeys creates and destroys a key beside the running worker. Then another tool deletes a key, and the server
+// restarts with the device behind the fault module.
+func checkNewAndLostKeys(p *site.OnDevices) {
 	t, d := p.T, &p.Hsm
 	p.Act("key", "create", "papers.v1", "--purpose", "document", "--algorithm", "P-256")
 	p.Act("key", "destroy", "papers.v1")
@@ -134,10 +134,11 @@ func newAndLostKeys(p *site.OnDevices) {
 	p.Certificate("lost-key")
 }
 
-// badDays throttles the device and takes it away. A native member also gets a key late, and returns as other hardware.
-func badDays(p *site.OnDevices) {
+// checkThrottlingAndOutage makes the device unavailable. An HSM with native replication is also throttled, shows a new key late, and
+// returns as replacement hardware.
+func checkThrottlingAndOutage(p *site.OnDevices) {
 	ctl := p.Hsm.Ctl
-	native := once(p, hsmstore.Up).Replication == hsmstore.ReplicateNative
+	native := awaitHSMState(p, hsmstore.Up).Replication == hsmstore.ReplicateNative
 	if native {
 		ctl.SetInvisible(300 * time.Millisecond)
 		p.Act("key", "create", "late", "--purpose", "document")
@@ -145,14 +146,14 @@ func badDays(p *site.OnDevices) {
 		ctl.FailSign(pkcs11.CKR_FUNCTION_FAILED, 5)
 		p.Certificate("throttled")
 
-		if once(p, hsmstore.Up).Profile.Kind == "Google Cloud KMS" {
-			quotaAndOutage(p)
+		if awaitHSMState(p, hsmstore.Up).Profile.Kind == "Google Cloud KMS" {
+			checkGoogleQuotaAndOutage(p)
 		}
 	}
 
 	ctl.SetAbsent(true)
-	if m := once(p, hsmstore.Down); m.Why == "" || !strings.Contains(m.Remedy, "chancery doctor --hsm one") {
-		p.T.Errorf("without its token: %+v", m)
+	if m := awaitHSMState(p, hsmstore.Down); m.Why == "" || !strings.Contains(m.Remedy, "chancery doctor --hsm one") {
+		p.T.Errorf("the HSM without its token = %+v, want a reason and a remedy", m)
 	}
 	p.Says(6, "not up", "hsm", "check")
 
@@ -165,14 +166,14 @@ func badDays(p *site.OnDevices) {
 	}
 
 	ctl.SetAbsent(false)
-	if m := once(p, hsmstore.Up); m.Replacement != replacement {
+	if m := awaitHSMState(p, hsmstore.Up); m.Replacement != replacement {
 		p.T.Errorf("replaced by %q, want %q", m.Replacement, replacement)
 	}
 	p.Certificate("back")
 }
 
-// quotaAndOutage fails signatures with the one code that Google's module has for an exceeded quota and for an outage.
-func quotaAndOutage(p *site.OnDevices) {
+// checkGoogleQuotaAndOutage fails signatures with the code that Google's module returns both for an exceeded quota and for an outage.
+func checkGoogleQuotaAndOutage(p *site.OnDevices) {
 	ctl := p.Hsm.Ctl
 	before := p.S.Workers()
 	overQuota := func() {
@@ -194,33 +195,35 @@ func quotaAndOutage(p *site.OnDevices) {
 	if _, err := p.S.Issue(p.S.Client(), p.S.Token(), "outage.example.lab"); err == nil {
 		p.T.Error("a certificate was issued although no signature succeeds")
 	}
-	expect.Contains(p.T, "why the HSM is down", once(p, hsmstore.Down).Why, "CKR_DEVICE_ERROR")
+	expect.Contains(p.T, "why the HSM is down", awaitHSMState(p, hsmstore.Down).Why, "CKR_DEVICE_ERROR")
 
 	ctl.Heal(hsmfault.Initialize)
 	ctl.Heal(hsmfault.Sign)
-	once(p, hsmstore.Up)
+	awaitHSMState(p, hsmstore.Up)
 }
 
-// secondKind lets a SoftHSM join, which signs with its own keys.
-func secondKind(p *site.OnDevices) {
+// addSoftHSM adds an HSM of another kind, which signs with its own keys.
+func addSoftHSM(p *site.OnDevices) {
 	two := site.PlainHSM(p.T, filepath.Join(p.Dir, "two"))
 	if p.Hsm.Enter != "" { // in a user namespace, root's files look like a stranger's
 		two.Module = filepath.Join(p.Dir, "libsofthsm2.so")
 		program.Must(p.T, nil, "install", site.SoftHSMModule, two.Module)
 	}
-	if p.Others = two.HSM("two") + site.NativeYAML; once(p, hsmstore.Up).Replication == hsmstore.ReplicateNative {
+
+	p.Others = two.HSM("two") + site.NativeYAML
+	if awaitHSMState(p, hsmstore.Up).Replication == hsmstore.ReplicateNative {
 		p.Others = two.HSM("two") + two.Ceremony
 	}
 
 	p.Reconfigure()
 	p.Act("hsm", "add", "two")
 	if k := p.Key("checkpoint-two"); !slices.Equal(k.Ready, []string{"two"}) {
-		p.T.Errorf("the new member's key: %+v", k)
+		p.T.Errorf("the new HSM's checkpoint key = %+v, want it ready on two", k)
 	}
 	p.Certificate("joined")
 }
 
-// Two devices with the same serial number and without P-384 begin a CA. They have no profile files.
+// A CA is created on two devices that have the same serial number, no P-384 and no profile files.
 func TestInitOnSmallTwins(t *testing.T) {
 	t.Parallel()
 
@@ -242,7 +245,7 @@ func TestInitOnSmallTwins(t *testing.T) {
 	p.Start()
 	p.Says(0, "0000000000000000/right", "hsm", "show", "another")
 	if got := p.Key("root").Attributes[0].GivenUp; !slices.Equal(got, []string{"MODIFIABLE"}) {
-		t.Errorf("given up: %q", got)
+		t.Errorf("the attributes that the root key lacks = %q, want MODIFIABLE", got)
 	}
 	p.Says(1, "the device has no P-384 keys", "key", "create", "large", "--algorithm", "P-384", "--hsm", "one")
 

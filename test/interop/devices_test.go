@@ -70,7 +70,7 @@ func TestDevices(t *testing.T) {
 			p.Hsm = d.make(t, filepath.Join(p.Dir, "hsm"))
 			p.Bin = p.Hsm.Program(t, program.Chancery)
 			p.ConfigureHSMs(p.Hsm.HSM("one"))
-			qualify(p, d.verdict, d.profile)
+			qualifyDevice(p, d.verdict, d.profile)
 			p.ConfigureHSMs(p.Hsm.HSM("one") + p.Hsm.Ceremony)
 			p.Init()
 			p.Start()
@@ -78,10 +78,10 @@ func TestDevices(t *testing.T) {
 				t.Errorf("the root's key gave up %q, want %q", got, d.givenUp)
 			}
 
-			encryption(p, !slices.Contains(cannotSeal, d.name))
-			newAndLostKeys(p)
-			badDays(p)
-			secondKind(p)
+			checkEncryption(p, !slices.Contains(cannotSeal, d.name))
+			checkNewAndLostKeys(p)
+			checkThrottlingAndOutage(p)
+			addSoftHSM(p)
 			p.VerifyAll()
 		})
 	}

@@ -92,7 +92,7 @@ func TestModulesWithMLDSA(t *testing.T) {
 		verdict string
 		more    func(*site.OnDevices)
 	}{
-		"opencryptoki": {testingOpenCryptoki, site.AsNative, func(p *site.OnDevices) { encryption(p, true); importIsRefused(p) }},
+		"opencryptoki": {testingOpenCryptoki, site.AsNative, func(p *site.OnDevices) { checkEncryption(p, true); importIsRefused(p) }},
 		"nss":          {testingNSS, "**not usable**", nssVerifies},
 	} {
 		t.Run(name, func(t *testing.T) {
