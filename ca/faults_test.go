@@ -19,6 +19,7 @@ import (
 	"chancery/internal/dn"
 	"chancery/test/kit/catest"
 	"chancery/test/kit/csrtest"
+	"chancery/test/kit/entryforms"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/inject"
 	"chancery/test/kit/tier"
@@ -64,7 +65,8 @@ func (n *faultyNode) eachFault(what string, operation func() error, spared ...st
 	n.t.Helper()
 
 	// Each of these has a fallback.
-	spared = append(spared, "cache.(*Filter)", "dbstore.(*follower).follow", "(*Authority).asIfRenewed")
+	spared = append(spared, "cache.(*Filter)", "dbstore.(*follower).follow", "(*Authority).asIfRenewed",
+		"(*Publisher).revocationDates")
 	expect.ErrorIs(n.t, what, inject.EachFault(n.t, what, operation, spared...), nil)
 }
 
@@ -123,6 +125,8 @@ func TestIssuanceReportsEachFault(t *testing.T) {
 	n.eachFault("KeepReport", func() error {
 		return errorOf(n.Drills.KeepReport(ctx, &firedrill.Report{Issuer: inject.Name("issuing")}, ""))
 	})
+
+	entryforms.Expect(t, n.h.DB)
 }
 
 func TestCertificatesOfOwnKeysReportEachFault(t *testing.T) {
@@ -229,6 +233,8 @@ func TestHierarchyReportsEachFault(t *testing.T) {
 	n.eachFault("RevokeIssuer", func() error {
 		return n.Revoker.RevokeIssuer(ctx, grant(quorum.RevokeIssuerAct("limited", "superseded")), inject.Name("limited"), "superseded")
 	})
+
+	entryforms.Expect(t, n.h.DB)
 }
 
 func TestInventoryReportsEachFault(t *testing.T) {
@@ -337,6 +343,8 @@ func TestRevocationReportsEachFault(t *testing.T) {
 	n.eachFault("BlockKey", func() error { return revoker.BlockKey(ctx, change) })
 	n.eachFault("BlockedKeys", func() error { return errorOf(revoker.BlockedKeys(ctx, 0, 9)) })
 	n.eachFault("UnblockKey", func() error { return revoker.UnblockKey(ctx, change) })
+
+	entryforms.Expect(t, n.h.DB)
 }
 
 func TestCRLsReportEachFault(t *testing.T) {
@@ -362,9 +370,12 @@ func TestCRLsReportEachFault(t *testing.T) {
 
 	crl := must(n.Publisher.CRL(t.Context(), "issuing", 0, false))
 	n.eachFault("ImportCRL", func() error {
-		r := revocation.CRLRequest{Issuer: inject.Name("issuing"), DER: inject.DER(crl.DER), Requester: "test", DryRun: true}
+		r := revocation.CRLRequest{Issuer: inject.Name("issuing"), DER: inject.DER(crl.DER), Requester: "test"}
+		n.h.Advance(2 * time.Second)
 		return errorOf(n.Revoker.ImportCRL(ctx, r))
 	})
+
+	entryforms.Expect(t, n.h.DB)
 }
 
 func TestRecoveryRevokesWhatWasLostAndReportsEachFault(t *testing.T) {
@@ -412,4 +423,6 @@ func TestRecoveryRevokesWhatWasLostAndReportsEachFault(t *testing.T) {
 		unrecorded := audit.LostSerial{Issuer: inject.Input(issuer, [32]byte{1}), Serial: []byte{3}}
 		return revocation.RevokeUnrecorded(ctx, ledger, storage, unrecorded)
 	})
+
+	entryforms.Expect(t, n.h.DB)
 }

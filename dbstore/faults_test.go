@@ -65,22 +65,24 @@ func TestEachStoreReportsEachFailedStatement(t *testing.T) {
 			t.Parallel()
 			n := newFaultyNode(t, secret)
 			writeSampleRows(n)
-			checkReaders(n)
+			checkReaders(n, allReaders(n), sampleArguments(n))
 			n.commit(audit.PutRecovery{})
 		})
 	}
 }
 
-// checkReaders calls each method that takes a context and returns an error, with each combination of sample arguments.
-func checkReaders(n *protectedNode) {
+func allReaders(n *protectedNode) []any {
 	s := n.store
-	readers := []any{
+	return []any{
 		s.Users(), s.ServiceAccounts(), s.Policies(), s.Logins(), s.Sessions(n.ledger), s.Cluster(), s.Uses(), s.CA(), s.CA().Valid(),
 		s.Inventory(), s.History(), s.Jobs(), s.Notifications(), s.Witnesses(), s.Invitations(), s.ACME(), s.Signing(), s.Encryption(),
 		s.SSHCertificates(), s.DB().Ledger(), s.DB().Ledger().Searched(),
 	}
+}
+
+// checkReaders calls each method that takes a context, with each combination of sample arguments.
+func checkReaders(n *protectedNode, readers, samples []any) {
 	skipped := []string{"Write", "Matching", "ForeignMatching"} // a write, and two that take SQL
-	samples := sampleArguments(n)
 
 	for _, reader := range readers {
 		for method, call := range reflect.ValueOf(reader).Methods() {
@@ -97,7 +99,7 @@ func checkReaders(n *protectedNode) {
 			}}
 			for _, arguments := range combinations(signature, samples) {
 				_ = faults.Each(n.t, fmt.Sprintf("%T.%s", reader, method.Name), func() error { // most arguments find nothing
-					dbstore.ForTest(s.Store).ClearCaches()
+					dbstore.ForTest(n.store.Store).ClearCaches()
 					return callWith(call, arguments)
 				})
 			}
