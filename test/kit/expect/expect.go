@@ -70,3 +70,15 @@ func Outcome(t testing.TB, what string, err error, reason string) {
 		t.Errorf("%s: got the error %q, want none", what, err)
 	}
 }
+
+// Boundary fails the test unless a check accepts the last value on one side of a limit, and refuses the first on the other side.
+func Boundary[T any](t testing.TB, what string, accepted, refused T, check func(T) error) {
+	t.Helper()
+
+	if err := check(accepted); err != nil {
+		t.Errorf("%s at %v: got the error %q, want none", what, accepted, err)
+	}
+	if check(refused) == nil {
+		t.Errorf("%s at %v: got no error, want one", what, refused)
+	}
+}
