@@ -13,20 +13,26 @@ import (
 )
 
 // TestSecondImplementation checks that chancery-verify shares no logic with what it checks. Of this module it uses only the packages
-// that write files, and of others only what reads signed notes, Merkle trees and Unicode's normal form C (which the standard library
-// lacks).
+// that write files, and of others only what reads signed notes, Merkle trees, UTF-16 and Unicode's normal form C (which the standard
+// library lacks).
 func TestSecondImplementation(t *testing.T) {
 	tier.Real(t) // it runs the go command
 
 	allowed := map[string]string{
-		"chancery/internal/safefile":           "locks and durable writes for the watch's store; it judges nothing",
-		"chancery/internal/safefile/userfile":  "writes the state file without harming another file",
-		"golang.org/x/sys/unix":                "used by userfile",
-		"golang.org/x/mod/sumdb/note":          "signed notes",
-		"golang.org/x/mod/sumdb/tlog":          "hashes and tiles",
-		"golang.org/x/text/unicode/norm":       "normal form C of texts in leaves",
-		"golang.org/x/text/transform":          "used by norm",
-		"golang.org/x/mod/internal/lazyregexp": "",
+		"chancery/internal/safefile":                     "locks and durable writes for the watch's store; it judges nothing",
+		"chancery/internal/safefile/userfile":            "writes the state file without harming another file",
+		"golang.org/x/sys/unix":                          "used by userfile",
+		"golang.org/x/mod/sumdb/note":                    "signed notes",
+		"golang.org/x/mod/sumdb/tlog":                    "hashes and tiles",
+		"golang.org/x/text/unicode/norm":                 "normal form C of texts in leaves",
+		"golang.org/x/text/transform":                    "used by norm",
+		"golang.org/x/text/encoding/unicode":             "byte order marks and UTF-16 in the auditor's own files",
+		"golang.org/x/text/encoding":                     "used by unicode",
+		"golang.org/x/text/encoding/internal":            "used by unicode",
+		"golang.org/x/text/encoding/internal/identifier": "used by unicode",
+		"golang.org/x/text/internal/utf8internal":        "used by unicode",
+		"golang.org/x/text/runes":                        "used by unicode",
+		"golang.org/x/mod/internal/lazyregexp":           "",
 	}
 
 	cmd := exec.Command("go", "list", "-deps", "-f", "{{if not .Standard}}{{.ImportPath}}{{end}}", ".")
