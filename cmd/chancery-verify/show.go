@@ -9,7 +9,8 @@ import (
 
 func show(out io.Writer, r result) {
 	fmt.Fprintf(out, "audit log    %s\nid           %s\n", printable(r.Origin), r.Ledger)
-	fmt.Fprintf(out, "entries      %d, which together have the hash %s; the last is of %s\n", r.Size, r.Root, r.Last.Format("2006-01-02 15:04:05 MST"))
+	fmt.Fprintf(out, "entries      %d, which together have the hash %s; the last is from %s\n",
+		r.Size, r.Root, r.Last.Format("2006-01-02 15:04:05 MST"))
 	if r.From > 0 {
 		fmt.Fprintf(out, "             %d of them were verified before\n", r.From)
 	}
