@@ -139,7 +139,7 @@ func seconds(d time.Duration) string {
 func newID() string { return randomWord(16) }
 
 // newTimedID is newID for the objects of an order: 36 bits of time and 92 random ones. Ids of the same moment are neighbours in
-// the database's indexes, so a commit writes one page of each instead of one per row. Nodes of earlier versions refuse a longer id.
+// the database's indexes, so a commit writes one page of each instead of one per row.
 func newTimedID() string {
 	const digits = "-0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ_abcdefghijklmnopqrstuvwxyz" // the digits of base64url, sorted
 	id := []byte(randomText(16))

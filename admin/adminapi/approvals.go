@@ -58,7 +58,7 @@ type Brief struct {
 	Figures      []string `json:"figures,omitempty"` // how much a pending request would affect now
 	Final        bool     `json:"final"`             // the operation cannot be undone
 
-	// These need the state of the server. Servers of earlier versions send neither.
+	// These need the state of the server.
 	Warnings []string   `json:"warnings"`       // what and whom a pending request would stop or change
 	Rows     []BriefRow `json:"rows,omitempty"` // what the parameters refer to
 }

@@ -16,14 +16,9 @@ type signOn struct {
 	Groups []string          `json:"groups"`
 }
 
-// EncodeRoles returns [Session.Roles] of a person with single sign-on. Without a user's name it is the list of roles alone, which
-// older nodes read too.
+// EncodeRoles returns [Session.Roles] of a person with single sign-on.
 func EncodeRoles(p admin.Principal) (string, error) {
-	var kept any = signOn{Roles: p.Assignments, User: p.User, Groups: p.Groups}
-	if p.User == "" {
-		kept = p.Assignments
-	}
-	text, err := json.Marshal(kept)
+	text, err := json.Marshal(signOn{Roles: p.Assignments, User: p.User, Groups: p.Groups})
 	if err != nil {
 		return "", fmt.Errorf("keeping the roles of a session: %w", err)
 	}
@@ -34,7 +29,7 @@ func EncodeRoles(p admin.Principal) (string, error) {
 func SignedOn(subject, roles string) (admin.Principal, error) {
 	var kept signOn
 	var into any = &kept
-	if strings.HasPrefix(roles, "[") {
+	if strings.HasPrefix(roles, "[") { // release 0.5.0 stores only the roles of a person without a user's name
 		into = &kept.Roles
 	}
 	if err := json.Unmarshal([]byte(roles), into); err != nil {

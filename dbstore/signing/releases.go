@@ -59,7 +59,7 @@ func (s *Reader) Checks(ctx context.Context, subject [32]byte) (checks []signing
 	return checks, err
 }
 
-// A mismatch is a row of signing_check, because nodes of 0.4.0 could not load a new protected table. Its checker has the position of the
+// A mismatch is a row of signing_check. Its checker has the position of the
 // file and the approver. Its time is the expiry of the request, so that it is not deleted before then.
 const mismatchChecker = "%05d %q"
 

@@ -14,7 +14,7 @@ func putRevocation(t *dbstore.Tx, _ sshca.PutRevocation, at *audit.StoredLeaf) e
 	return t.Put("INSERT INTO ssh_revocation (entry, leaf) VALUES (?, ?)", int64(at.Index), at.Bytes)
 }
 
-// Revocations implements [sshca.Events]. Until the database is protected, a node of an earlier release may revoke without writing a row, so
+// Revocations implements [sshca.Events]. Until the database is protected, the rows of an earlier release's revocations are missing, so
 // all events of the audit log are returned instead.
 func (r *Reader) Revocations(ctx context.Context, below uint64, limit int) ([]audit.StoredLeaf, error) {
 	if r.db.RowKey() == nil {

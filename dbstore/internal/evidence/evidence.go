@@ -48,11 +48,10 @@ func Beginning(column []byte) []byte {
 	return column
 }
 
-// Put stores the ending of a record, and returns what belongs into the row of its serial. On PostgreSQL that is the whole record, because
-// nodes of an earlier version may be reading there.
+// Put stores the ending of a record, and returns what belongs into the row of its serial.
 func Put(t *dbstore.Tx, record []byte) (column []byte, err error) {
 	at := bytes.LastIndex(record, []byte(endingBegins))
-	if at < 0 || t.Postgres() {
+	if at < 0 {
 		return record, nil
 	}
 

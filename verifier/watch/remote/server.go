@@ -254,8 +254,6 @@ func explain(path string, status int, body []byte) error {
 	switch {
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:
 		text += "; the token must be valid and have the permission ledger.read, as the role auditor does"
-	case status == http.StatusNotFound && route == "records":
-		text += "; a watch needs a server of version 0.4.0 or later"
 	case status/100 == 3:
 		text += ", a redirect, which is not followed"
 	}
