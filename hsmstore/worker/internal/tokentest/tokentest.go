@@ -10,8 +10,11 @@ import (
 	"chancery/hsmstore/softhsm"
 )
 
-// Label is the label of the token.
-const Label = "test"
+// The token's label, and the PIN of both its user and its security officer.
+const (
+	Label = "test"
+	PIN   = "12345678"
+)
 
 // New creates an empty token, and returns a session in which its user is logged in. The test must not be parallel, because
 // SoftHSM is configured through the environment.
@@ -36,16 +39,15 @@ func New(t *testing.T) (*pkcs11.Ctx, pkcs11.SessionHandle) {
 		module.Destroy()
 	})
 
-	const pin = "12345678"
 	slots, err := module.GetSlotList(true)
 	check(err)
-	check(module.InitToken(slots[0], pin, Label))
+	check(module.InitToken(slots[0], PIN, Label))
 
 	session, err := module.OpenSession(slots[0], pkcs11.CKF_SERIAL_SESSION|pkcs11.CKF_RW_SESSION)
 	check(err)
-	check(module.Login(session, pkcs11.CKU_SO, pin))
-	check(module.InitPIN(session, pin))
+	check(module.Login(session, pkcs11.CKU_SO, PIN))
+	check(module.InitPIN(session, PIN))
 	check(module.Logout(session))
-	check(module.Login(session, pkcs11.CKU_USER, pin))
+	check(module.Login(session, pkcs11.CKU_USER, PIN))
 	return module, session
 }
