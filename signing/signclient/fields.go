@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// fieldFlag is the flag --field. As released, one value may have several pairs, separated by commas and quoted as in CSV. Whatever
+// fieldFlag is the flag --field. One value may have several pairs, separated by commas and quoted as in CSV. Whatever
 // does not read as such a list is one pair, taken as it was typed, with its commas, quotation marks and further lines.
 type fieldFlag struct{ fields *map[string]string }
 

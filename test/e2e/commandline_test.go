@@ -56,9 +56,9 @@ func TestEverydayCommands(whole *testing.T) {
 			return s.Command(0, append([]string{"cert", "list", "example.org"}, args...)...)
 		}
 		await.Until(t, "both can be sorted", func() bool { return strings.Count(list("--sort", "name"), "example.org") == 2 })
-		matches(` soon.*\n.* late`, list("expires:<400d"))
-		matches(` late.*\n.* soon`, list("expires:<400d", "--sort", "newest"))
-		matches(` late.*\n.* soon`, list("--sort", "-expires"))
+		matches(`\nsoon.*\nlate`, list("expires:<400d"))
+		matches(`\nlate.*\nsoon`, list("expires:<400d", "--sort", "newest"))
+		matches(`\nlate.*\nsoon`, list("--sort", "-expires"))
 	})
 	t.Step("on a terminal, tables lead with the name", func() {
 		for command, heading := range map[string]string{"cert list": "NAMES", "service-account list": "NAME", "approve list": "REQUEST"} {

@@ -105,7 +105,7 @@ func TestCompromise(whole *testing.T) {
 
 		text := revoke(afterGood, "--dry-run")
 		t.Log(text)
-		expect.Contains(t, "the listing", text, "for api:admin-token")
+		expect.Contains(t, "the listing", text, "for admin token")
 		expect.Equal(t, "the thief's file is valid after a dry run", validAtServer(bad), true)
 	})
 

@@ -481,7 +481,7 @@ func TestRehearsalFailsOnATokenWithoutKeys(t *testing.T) {
 	said, code := program.Run(t, nil, program.Chancery,
 		"backup", "verify", folder, "--config", settings, "--ledger", b.ledger, "--key", b.key)
 	expect.Equal(t, "the exit code", code, 7)
-	expect.Contains(t, "the rehearsal", said, "other is not a backup token of this CA")
+	expect.Contains(t, "the rehearsal", said, "other is not a backup HSM of this CA")
 }
 
 func TestBackupTokenInItsSafeIsNormal(t *testing.T) {

@@ -124,7 +124,7 @@ func TestWhyExplainsEachKind(whole *testing.T) {
 		const content = "Write-Host 'hello'\r\n"
 		stated := fmt.Sprintf("SHA-256 %x before signing, as the requester stated", sha256.Sum256([]byte(content)))
 		d.why(0, d.signedFile("run.ps1", content, "--key", "release", "--timestamp"), "format powershell; it fits", stated,
-			"policy       signing/release", `"per_hour":500`, "officer-1 by entry", "key          release", "member       ")
+			"policy       signing/release", `"per_hour":500`, "officer-1 by entry", "key          release", "HSM          ")
 
 		for format, key := range map[string]string{
 			"cms": "document", "openpgp": "packages", "ssh": "release", "jws": "release", "cose": "release",

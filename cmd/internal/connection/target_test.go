@@ -53,7 +53,7 @@ func TestPrecedence(t *testing.T) {
 		"roots of another server": {variables: "ROOT=variable.pem", want: "https://prod.example prod-token prod.pem"},
 		"flag before variable":    {flags: target{Token: "flag"}, variables: "CLIENT_CERT=c", want: "https://prod.example flag prod.pem"},
 		"CI system":               {options: connection.Options{Vouched: true}, want: "https://prod.example  prod.pem"},
-		"released chancery-sign": {
+		"chancery-sign": {
 			flags: target{TokenFile: "file"}, variables: elsewhere, options: connection.Options{MixVariables: true},
 			want: "https://other.example variable variable.pem",
 		},
