@@ -383,7 +383,7 @@ func TestAttack_HSM_01_WrongPINIsTriedOnce(t *testing.T) {
 
 	alarm := false
 	for line := range strings.Lines(f.Log.String()) {
-		alarm = alarm || strings.Contains(line, "level=ERROR") && strings.Contains(line, "fenced") && strings.Contains(line, "member=m2")
+		alarm = alarm || strings.Contains(line, "level=ERROR") && strings.Contains(line, "fenced") && strings.Contains(line, "hsm=m2")
 	}
 	if !alarm {
 		t.Error("no alarm")
