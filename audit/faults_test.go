@@ -2,8 +2,11 @@ package audit_test
 
 import (
 	"context"
+	"errors"
 	"io"
+	"log/slog"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -83,6 +86,48 @@ func TestVerifiersReportEachFault(t *testing.T) {
 	b.eachFault("FindLoss", func(ctx context.Context) error {
 		return errorOf(audit.FindLoss(ctx, b.db, b.journal, audit.AnchorFile{Path: b.path("anchor")}, 0, nil))
 	})
+}
+
+// The sweeper logs a failed read and tries again. It must neither overlook the failure nor take it for tampering.
+func TestSweeperLogsEachFault(t *testing.T) {
+	tier.WithoutRace(t)
+	t.Parallel()
+	dbfaults.Enable()
+	b := newLedger(t)
+	newHouse(b)
+	b.checkpoint()
+
+	sweep := func(run func(*integrity.Sweeper, context.Context) error) func(context.Context) error {
+		return func(ctx context.Context) error {
+			ctx, stop := context.WithCancel(ctx)
+			defer stop()
+
+			var log strings.Builder
+			var checks int
+			sweeper := integrity.NewSweeper(b.ledger, b.db, integrity.SweepOptions{
+				Every: time.Millisecond,
+				Log:   slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn})),
+				Counts: func(map[uint64]bool) (integrity.CountsReading, error) {
+					if checks++; checks == 2 {
+						stop()
+					}
+					return integrity.CountsReading{}, nil
+				},
+			})
+			if err := errors.Join(run(sweeper, ctx), b.ledger.Broken()); err != nil {
+				t.Fatalf("the sweeper has closed the audit log: %v", err)
+			}
+			if strings.Contains(log.String(), inject.ErrInjected.Error()) {
+				return inject.ErrInjected
+			}
+			return nil
+		}
+	}
+
+	// What the sweeper shares with the other verifiers is tested above.
+	shared := []string{"(*verifier).checkPage", "(*verifier).checkRows"}
+	b.eachFault("RunRound", sweep((*integrity.Sweeper).RunRound), shared...)
+	b.eachFault("Run", sweep((*integrity.Sweeper).Run), append(shared, "(*Sweeper).advanceRound")...)
 }
 
 func TestProofsAndSearchesReportEachFault(t *testing.T) {

@@ -6,10 +6,12 @@ import (
 
 	"chancery/hsmstore/worker"
 	"chancery/test/kit/catest"
+	"chancery/test/kit/inject/dbfaults"
 )
 
 func TestMain(m *testing.M) {
 	worker.RunIfWorker()
+	dbfaults.Enable()
 	os.Exit(catest.Run(m))
 }
 
