@@ -409,7 +409,7 @@ issuers/NAME/
   crlnumber           the next CRL number, hex
   crl-N.crl           its newest CRLs, DER, by shard; openssl ca makes one for all
   openssl.cnf         a configuration for running openssl ca in that folder
-certificates/*.jsonl  all certificates, one JSON object per line: PEM, names, profile, requester, ledger entry
+certificates/*.jsonl  all certificates, one JSON object per line: PEM, names, profile, requester, audit log entry
                       elsewhere.jsonl has those that another CA issued before an issuer was adopted
 policies/KIND/*.json  the policies in force: profiles, provisioners, settings of issuers, rules for keys
 keys.jsonl            the keys with their CKA_ID and public half, and hsms.jsonl the tokens that hold them
@@ -418,7 +418,7 @@ service-accounts.jsonl, logins.jsonl, external-account-keys.jsonl, invitations.j
                       who had access, without the secrets; ledger/chancery/roster.json has the officers
 `
 
-const readmeEnd = `ledger/               the ledger with its proofs; chancery-verify --ledger ID ledger checks it without this CA
+const readmeEnd = `ledger/               the audit log with its proofs; chancery-verify --ledger ID ledger checks it without this CA
 
 Private keys stay in the HSMs. With the same HSMs, or their vendor's cloning or backup, the next CA uses them in place
 under their CKA_ID. Keys that were generated here are sensitive: they leave a token only wrapped, to a

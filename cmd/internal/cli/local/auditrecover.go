@@ -58,7 +58,7 @@ func auditLogOnlyCommand() *cobra.Command {
 	c.Flags().StringArrayVar(&journals, "journal", nil, "intent journal of another node, with its FILE.decisions beside it; repeatable")
 	c.Flags().BoolVar(&oldCopy, "old-copy", false, "the database and the journals are both from a backup, so the loss cannot be detected")
 	r.flags(c)
-	return command.NeedsNone(c, "works on a database that no server uses, with the officers' warrant")
+	return command.NeedsNone(c, "works on a database that no server uses, with a signed approval")
 }
 
 // recoverLedger runs chancery recover audit-log-only.

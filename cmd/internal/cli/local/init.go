@@ -65,7 +65,7 @@ func initCommand() *cobra.Command {
 	}
 
 	command.CompleteFlag(c, "log", command.LogLevels)
-	return command.NeedsNone(c, "begins a ledger")
+	return command.NeedsNone(c, "begins an audit log")
 }
 
 type initCA struct {

@@ -59,7 +59,7 @@ func recoverCommand() *cobra.Command {
 	f.replacementKeys.Flag(c)
 	f.flags(c)
 	c.Flags().Lookup("request").Usage += "; default " + defaultRequest
-	command.NeedsNone(c, "works on a database that no server uses, with the officers' warrant")
+	command.NeedsNone(c, "works on a database that no server uses, with a signed approval")
 	cmdline.TakesArguments(c)
 	return c
 }

@@ -53,7 +53,7 @@ func replaceHSMsCommand() *cobra.Command {
 	c.Flags().StringVar(&options.HSM, "hsm", "", "the backup HSM's name in hsm.members")
 	c.Flags().StringVar(&options.Ledger, "ledger", "", ledgerUsage)
 	r.flags(c)
-	return command.NeedsNone(c, "works on a database that no server uses, with the officers' warrant")
+	return command.NeedsNone(c, "works on a database that no server uses, with a signed approval")
 }
 
 func checkLedgerID(id string) error {

@@ -68,7 +68,7 @@ func fromManifestCommand() *cobra.Command {
 	c.Flags().StringVar(&r.files.AdminToken, "admin-token", "admin.token",
 		"`FILE` for the new admin token (0600); an existing one is reused")
 	r.flags(c)
-	return command.NeedsNone(c, "begins a ledger, with the officers' warrant")
+	return command.NeedsNone(c, "begins an audit log, with a signed approval")
 }
 
 // restoreFlags are the flags of chancery recover from-manifest.
