@@ -68,7 +68,7 @@ func TestConnectCreatesOnlyTheApprovedBinding(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		p := connect.Parameters{Options: connect.Options{Name: "default", Days: 1, Many: reusable}, Owner: "officer:ada"}
+		p := connect.Parameters{Name: "default", Days: 1, Many: reusable, Owner: "officer:ada"}
 		_, err = h.srv.Running().Connect.Give(t.Context(), grant, p)
 		expect.ErrorIs(t, fmt.Sprint("Give, reusable: ", reusable), err, want)
 	}

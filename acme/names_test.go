@@ -11,7 +11,7 @@ import (
 
 func TestOwnRulesComeBeforeThePublicSuffixList(t *testing.T) {
 	private := Names{PrivateOnly: true}
-	order := []requestedIdentifier{{Identifier: Identifier{Type: "dns", Value: "Wiki.lab.internal"}}}
+	order := []requestedIdentifier{{Type: "dns", Value: "Wiki.lab.internal"}}
 	for _, c := range []struct {
 		rules        Names
 		name, reason string

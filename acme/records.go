@@ -42,7 +42,7 @@ func records() []recoverypolicy.Kind {
 			Restore: recoverypolicy.Gone,
 			Rows:    []audit.RowChange{PutBinding{}, RevokeBinding{}},
 			Journaled: []recoverypolicy.Format{
-				recoverypolicy.Part("binding", func(p PutBinding) PutBinding { return PutBinding{Binding: Binding{ID: p.ID}} }),
+				recoverypolicy.Part("binding", func(p PutBinding) PutBinding { return PutBinding{ID: p.ID} }),
 				recoverypolicy.Whole[RevokeBinding]("binding-revoked"),
 			},
 		},

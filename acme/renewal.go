@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -214,10 +215,8 @@ func (rn *renewals) replacedCertificate(ctx context.Context, req *request, id st
 
 func sharesName(a, b []san.Name) bool {
 	for _, n := range a {
-		for _, m := range b {
-			if n == m {
-				return true
-			}
+		if slices.Contains(b, n) {
+			return true
 		}
 	}
 	return false

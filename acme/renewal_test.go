@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"encoding/pem"
 	"fmt"
+	"maps"
 	"math/big"
 	"net/http"
 	"strings"
@@ -242,9 +243,7 @@ func TestProfilesAndTimes(t *testing.T) {
 	c := h.member()
 	ask := func(more header) answer {
 		ids := dnsNames("a.lab")
-		for k, v := range more {
-			ids[k] = v
-		}
+		maps.Copy(ids, more)
 		return c.post("/acme/new-order", ids)
 	}
 

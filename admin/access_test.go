@@ -53,7 +53,7 @@ func TestKindOfCredentialLimitsPermissions(t *testing.T) {
 }
 
 func TestApproversSeeOnlyTheirOwnRequests(t *testing.T) {
-	request := &admin.Approval{Conditions: admin.Conditions{Panel: &quorum.Panel{People: []string{"rita"}, Need: 1}}}
+	request := &admin.Approval{Panel: &quorum.Panel{People: []string{"rita"}, Need: 1}}
 	rita := officer("rita", role(rbac.Approver))
 	account := admin.Principal{Kind: admin.ByServiceAccount, Name: "rita", Assignments: rita.Assignments}
 

@@ -64,7 +64,7 @@ func newRoom(t *testing.T, quorum int, names ...string) *room {
 	if err := r.ledger.Genesis(t.Context(), audit.Genesis{
 		Random: [32]byte{1}, Dev: true, Domain: "d.example", CheckpointKeys: [][]byte{{1}}, UserList: r.userList.Digest(),
 		Acts: []string{"x"},
-	}, admin.PutUserList{History: admin.History{Base: r.userList}}); err != nil {
+	}, admin.PutUserList{Base: r.userList}); err != nil {
 		t.Fatal(err)
 	}
 
@@ -756,8 +756,7 @@ func TestTamperApprovals(t *testing.T) {
 
 			exec(r, change)
 			_, err := integrity.Ledger(t.Context(), r.db.VerifySource(), nil)
-			var v *audit.Violation
-			if !errors.As(err, &v) {
+			if _, ok := errors.AsType[*audit.Violation](err); !ok {
 				t.Errorf("verify: %v; want a violation", err)
 			}
 			t.Log(err)
@@ -804,8 +803,7 @@ func TestForgedDecisions(t *testing.T) {
 			must(r.ledger.Append(t.Context(), audit.Event(op, f)))
 
 			_, err := integrity.Ledger(t.Context(), r.db.VerifySource(), nil)
-			var v *audit.Violation
-			if !errors.As(err, &v) {
+			if _, ok := errors.AsType[*audit.Violation](err); !ok {
 				t.Errorf("verify: %v; want a violation", err)
 			}
 			t.Log(err)

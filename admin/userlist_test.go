@@ -910,9 +910,8 @@ func TestEnrolmentsOfBefore(t *testing.T) {
 	for i := range 200 {
 		now := time.Unix(r.now.Load(), 0)
 		rows = append(rows, admin.PutEnrolment{
-			Enrolment: admin.Enrolment{
-				ID: fmt.Sprintf("%016x", i), Name: "bob", By: quorum.AdminToken, Created: now, Expires: now.Add(time.Hour),
-			}, Hash: [32]byte{byte(i), 1},
+			ID: fmt.Sprintf("%016x", i), Name: "bob", By: quorum.AdminToken, Created: now, Expires: now.Add(time.Hour),
+			Hash: [32]byte{byte(i), 1},
 		})
 	}
 

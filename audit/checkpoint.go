@@ -372,7 +372,8 @@ func (c *Checkpointer) sign(ctx context.Context) (Checkpoint, error) {
 	}
 
 	// Only signatures that verify go into the note, because a single invalid one would make verifiers reject all of it.
-	signed := string(body) + "\n"
+	var signed strings.Builder
+	signed.WriteString(string(body) + "\n")
 	for i := range lines {
 		l := &lines[i]
 		if l.Err != nil {
@@ -388,7 +389,7 @@ func (c *Checkpointer) sign(ctx context.Context) (Checkpoint, error) {
 			l.Err = errors.New("its signature does not verify")
 			continue
 		}
-		signed += v.line(l.Signature)
+		signed.WriteString(v.line(l.Signature))
 	}
 
 	c.logMissing(lines)
@@ -413,16 +414,16 @@ func (c *Checkpointer) sign(ctx context.Context) (Checkpoint, error) {
 
 	// Verify the finished note as any reader would, and only then store it. A crash after that leaves it out of the anchor, and
 	// the next checkpoint covers its entries.
-	opened, err := OpenCheckpoint(signed, origin, c.ledger.checkpointKeys())
+	opened, err := OpenCheckpoint(signed.String(), origin, c.ledger.checkpointKeys())
 	if err != nil {
 		return none, err
 	}
-	if err := c.stored.PutCheckpoint(ctx, head.Size, string(body), signed); err != nil {
+	if err := c.stored.PutCheckpoint(ctx, head.Size, string(body), signed.String()); err != nil {
 		return none, fmt.Errorf("storing signed checkpoint %d: %w", head.Size, err)
 	}
 
 	c.last = head.Size
-	c.unanchored = signed
+	c.unanchored = signed.String()
 	return opened, nil
 }
 

@@ -123,7 +123,7 @@ func loadJournal(f *os.File) (*Journal, error) {
 		return nil, errors.Join(err, f.Close())
 	}
 
-	j := &Journal{journalFile: journalFile{log: log, name: "intent journal", path: f.Name()}}
+	j := &Journal{log: log, name: "intent journal", path: f.Name()}
 	onRecovery := func(_ uint64, complete bool) { j.recovering = !complete }
 	if j.base, err = ReadJournal(j.tail(), func(uint64, tlog.Hash) {}, onRecovery); err != nil {
 		f.Close()

@@ -540,8 +540,7 @@ func TestTamperOpenings(t *testing.T) {
 			}
 
 			_, err := b.verify()
-			var v *audit.Violation
-			if !errors.As(err, &v) {
+			if _, ok := errors.AsType[*audit.Violation](err); !ok {
 				t.Errorf("verify: %v; want a violation", err)
 			}
 			t.Log(err)

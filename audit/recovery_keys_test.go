@@ -102,7 +102,7 @@ func TestAnchorOfLostKey(t *testing.T) {
 // recover writes the leaf of a recovery with the votes of these officers.
 func (p *predecessor) recover(common, known uint64, voters []*admin.OfficerKey) {
 	p.Helper()
-	must(0, p.ledger.Write(context.Background(), admin.PutUserList{History: admin.History{Base: p.userList}}))
+	must(0, p.ledger.Write(context.Background(), admin.PutUserList{Base: p.userList}))
 	p.recoverBy(common, known, voters)
 }
 
@@ -167,7 +167,7 @@ func TestStartAfterOfficersChanged(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			b := newPredecessor(t)
 			before := b.userList
-			must(0, b.ledger.Write(t.Context(), admin.PutUserList{History: admin.History{Base: before}}))
+			must(0, b.ledger.Write(t.Context(), admin.PutUserList{Base: before}))
 			change := b.change(b.ledger.ID())
 			if c.rows != nil {
 				c.rows(&change)

@@ -106,7 +106,7 @@ func (s *successor) make() {
 	must(0, s.ledger.Genesis(ctx, g))
 	must(0, s.ledger.Write(ctx, admin.PutUserList{History: s.history}))
 
-	for _, step := range strings.Fields(s.order) {
+	for step := range strings.FieldsSeq(s.order) {
 		switch step {
 		case "warrant":
 			s.append(audit.OpRestore, func(f *audit.Fields) {

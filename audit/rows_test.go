@@ -86,7 +86,7 @@ func (h *house) policies() {
 		f.Text(audit.TagPolicyKind, "profile")
 		f.Text(audit.TagPolicyName, "web")
 		must(h.ledger.Append(context.Background(), audit.Event(audit.OpPolicy, f),
-			policy.Put{Document: policy.Document{Kind: "profile", Name: "web", Version: uint64(i + 1), JSON: doc, Made: time.Now()}},
+			policy.Put{Kind: "profile", Name: "web", Version: uint64(i + 1), JSON: doc, Made: time.Now()},
 			policy.Enforce{Kind: "profile", Name: "web", Version: uint64(i + 1)}))
 	}
 }
@@ -101,10 +101,8 @@ func (h *house) birth(name string, p audit.Purpose, spki []byte) {
 
 	must(h.ledger.Append(context.Background(), audit.Event(audit.OpKeyGenerate, f),
 		record.PutKey{
-			KeyRecord: hsmstore.KeyRecord{
-				ID: hsmstore.KeyID{1}, Name: name, Purpose: p, Algorithm: "P-256", SPKI: spki, Origin: "m1", Members: []string{"m1"},
-				State: hsmstore.KeyUsable,
-			},
+			ID: hsmstore.KeyID{1}, Name: name, Purpose: p, Algorithm: "P-256", SPKI: spki, Origin: "m1", Members: []string{"m1"},
+			State: hsmstore.KeyUsable,
 		}))
 
 	var m audit.Fields
@@ -113,7 +111,7 @@ func (h *house) birth(name string, p audit.Purpose, spki []byte) {
 	m.Hash(audit.TagGrant, genesisGrant())
 
 	must(h.ledger.Append(context.Background(), audit.Event(audit.OpHSMAdd, m),
-		record.PutHSM{HSMRecord: hsmstore.HSMRecord{Name: "m1", Serial: "abc", Standing: hsmstore.StandingActive}}))
+		record.PutHSM{Name: "m1", Serial: "abc", Standing: hsmstore.StandingActive}))
 }
 
 // backups designates a recipient, wraps the key to it, and disables another.
@@ -125,7 +123,7 @@ func (h *house) backups() {
 		must(h.ledger.Append(context.Background(), audit.Event(op, f), p))
 	}
 
-	event(audit.OpBackup, record.PutRecipient{RecipientRecord: hsmstore.RecipientRecord{Name: "far", Serial: "5e71"}},
+	event(audit.OpBackup, record.PutRecipient{Name: "far", Serial: "5e71"},
 		func(f *audit.Fields) {
 			f.Text(audit.TagRecipient, "far")
 			f.Text(audit.TagSerialNumber, "5e71")
@@ -133,7 +131,7 @@ func (h *house) backups() {
 		})
 
 	event(audit.OpBackup, record.PutBackup{
-		BackupRecord: record.BackupRecord{Key: hsmstore.KeyID{1}, Recipient: "far", Blob: []byte("wrapped")},
+		Key: hsmstore.KeyID{1}, Recipient: "far", Blob: []byte("wrapped"),
 	}, func(f *audit.Fields) {
 		f.Hash(audit.TagKey, h.spki)
 		f.Text(audit.TagRecipient, "far")
@@ -348,8 +346,7 @@ func TestTamperRows(t *testing.T) {
 			}
 
 			_, err := b.verify()
-			var v *audit.Violation
-			if !errors.As(err, &v) {
+			if _, ok := errors.AsType[*audit.Violation](err); !ok {
 				t.Errorf("verify: %v; want a violation", err)
 			}
 

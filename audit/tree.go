@@ -160,9 +160,9 @@ func loadEdge(ctx context.Context, r Reader, head Head) (*Edge, error) {
 // range of the whole tree.
 func (e *Edge) rootOfTiles() (tlog.Hash, error) {
 	var rng []tlog.Hash
-	for level := len(e.tiles) - 1; level >= 0; level-- {
+	for _, v := range slices.Backward(e.tiles) {
 		var part []tlog.Hash
-		for i, h := range e.tiles[level] {
+		for i, h := range v {
 			part = appendRange(part, uint64(i), h)
 		}
 		rng = append(rng, part...)

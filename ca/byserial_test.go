@@ -183,9 +183,9 @@ func TestSameKeyAfterStop(t *testing.T) {
 					cancel()
 				}
 				return nil
-			}}
+			},
 
-			ask.Only = name == "the list breaks" // which would not keep the other certificate from being revoked
+				Only: name == "the list breaks"} // which would not keep the other certificate from being revoked
 			res, err := h.Authority.Revoker.RevokeMany(ctx, ask, func(yield func(string, error) bool) {
 				for range 256 { // a whole page, so that it is handled before the list continues
 					if !yield("0x"+first.Serial, nil) {

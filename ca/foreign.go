@@ -40,7 +40,7 @@ func NewPutForeign(issuer [32]byte, certificates ...ForeignCertificate) (PutFore
 
 // inventoryRow makes the row of a certificate that another CA issued.
 func (c *ForeignCertificate) inventoryRow(issuer [32]byte) (InventoryRow, error) {
-	s := StoredCertificate{PutCertificate: PutCertificate{Issuer: issuer, Serial: c.Serial, NotAfter: c.NotAfter, DER: c.DER}}
+	s := StoredCertificate{Issuer: issuer, Serial: c.Serial, NotAfter: c.NotAfter, DER: c.DER}
 	if c.DER == nil {
 		return InventoryRow{Issuer: issuer, Serial: c.Serial, NotAfter: c.NotAfter, Due: c.NotAfter}, nil
 	}

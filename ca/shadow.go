@@ -38,7 +38,6 @@ func (a *Authority) Shadow(ctx context.Context, name string, json []byte, issuer
 	}
 
 	// A refusal of the request is the answer to the question, and not an error.
-	var denial *refusal.Error
 	req, err := certprofile.RequestFor(cert, prof)
 	if err == nil {
 		var p *Prepared
@@ -46,7 +45,7 @@ func (a *Authority) Shadow(ctx context.Context, name string, json []byte, issuer
 			return p.differences(cert)
 		}
 	}
-	if errors.As(err, &denial) {
+	if denial, ok := errors.AsType[*refusal.Error](err); ok {
 		return Shadow{Refused: denial}, nil
 	}
 

@@ -439,7 +439,7 @@ func TestACMEDeactivationsAreBounded(t *testing.T) {
 func TestACMEBindingsAreProtected(t *testing.T) {
 	r := newForgeryRoom(t, true)
 	for id, key := range map[string]string{"used": "secret", "revoked": "secret", "lost": ""} {
-		r.write(nil, acme.PutBinding{Binding: acme.Binding{ID: id, Key: []byte(key), Created: r.now, Expires: r.now.Add(time.Hour)}})
+		r.write(nil, acme.PutBinding{ID: id, Key: []byte(key), Created: r.now, Expires: r.now.Add(time.Hour)})
 	}
 	register := func(want error, binding string) {
 		t.Helper()

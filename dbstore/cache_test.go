@@ -29,11 +29,9 @@ func TestWithdrawnAtOnce(t *testing.T) {
 	second := r.newOrder(a.ID, nil, "b.example")
 	charge := []acme.Charge{{Bucket: "once", Size: 1, Per: time.Hour, Now: r.now}}
 	r.write(nil, order, second,
-		acme.PutBinding{Binding: acme.Binding{ID: "binding", Key: []byte{1}, Created: r.now, Expires: later}},
+		acme.PutBinding{ID: "binding", Key: []byte{1}, Created: r.now, Expires: later},
 		admin.PutServiceAccount{
-			ServiceAccount: admin.ServiceAccount{
-				ID: "machine", Name: "build", Kind: admin.ServiceAccountToken, Created: r.now, Expires: later,
-			},
+			ID: "machine", Name: "build", Kind: admin.ServiceAccountToken, Created: r.now, Expires: later,
 		})
 
 	challenge := order.New[0].Challenges[0]

@@ -90,7 +90,7 @@ func TestForeignRows(t *testing.T) {
 	}
 
 	event(nil, ca.PutRestoredIssuer{
-		PutIssuer: ca.PutIssuer{Name: "corp", SPKI: issuer, KeyName: "corp", Parent: "corp", DER: []byte{1}}, CRLNumber: 42, CRLThis: end,
+		Name: "corp", SPKI: issuer, KeyName: "corp", Parent: "corp", DER: []byte{1}, CRLNumber: 42, CRLThis: end,
 		Until: end, Adoption: &ca.Adoption{Points: []string{"http://a/b", "http://c/d"}},
 	})
 

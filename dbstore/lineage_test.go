@@ -149,13 +149,13 @@ func TestOwnersByIssuer(t *testing.T) {
 	}
 
 	of := func(issuer string) catalog.NoteKey { return catalog.NoteKey{Issuer: issuer} }
-	l.apply(catalog.PutNote{NoteKey: of("a"), Note: catalog.Note{Owner: "Web", Text: "rack 7"}, AnyIssuer: true})
-	l.apply(catalog.PutNote{NoteKey: of("b"), Note: catalog.Note{Owner: "Lab"}, KeepText: true})
+	l.apply(catalog.PutNote{NoteKey: of("a"), Owner: "Web", Text: "rack 7", AnyIssuer: true})
+	l.apply(catalog.PutNote{NoteKey: of("b"), Owner: "Lab", KeepText: true})
 	l.finds(certsearch.Term{Key: certsearch.ByOwner, Text: "web"}, nil, 1, 3)
 	l.finds(certsearch.Term{Key: certsearch.ByOwner, Text: "web"}, []ca.Scope{{Issuer: "a"}, {Issuer: "c"}}, 1)
 	l.finds(certsearch.Term{Key: certsearch.ByOwner, Text: "web", Not: true}, []ca.Scope{{Issuer: "c"}}, 3)
 	l.finds(certsearch.Term{Key: certsearch.ByOwner, Text: "lab"}, nil, 2)
-	l.apply(catalog.PutNote{NoteKey: of("c"), Note: catalog.Note{Owner: "Pay"}, KeepText: true, AnyIssuer: true})
+	l.apply(catalog.PutNote{NoteKey: of("c"), Owner: "Pay", KeepText: true, AnyIssuer: true})
 
 	notes, err := l.s.Inventory().Notes(t.Context(), [][16]byte{{}})
 	if err != nil {

@@ -290,8 +290,7 @@ func snapshotPostgres(ctx context.Context, dsn string) (*Store, error) {
 
 // withoutSecret keeps a password that appears in the URL out of the message.
 func withoutSecret(err error) error {
-	var parse *pgconn.ParseConfigError
-	if errors.As(err, &parse) {
+	if _, ok := errors.AsType[*pgconn.ParseConfigError](err); ok {
 		return errors.New(
 			"the URL cannot be read; write postgres://user@host/database?host=/run/postgresql, the password in a .pgpass file")
 	}

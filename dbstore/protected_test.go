@@ -56,7 +56,7 @@ func newProtectedNode(t *testing.T, secret []byte) *protectedNode {
 func tokenAccount(id string) admin.PutServiceAccount {
 	expires := time.Now().Add(time.Hour)
 	return admin.PutServiceAccount{
-		ServiceAccount: admin.ServiceAccount{ID: id, Name: id, Kind: admin.ServiceAccountToken, Secret: [32]byte{7}, Expires: expires},
+		ID: id, Name: id, Kind: admin.ServiceAccountToken, Secret: [32]byte{7}, Expires: expires,
 	}
 }
 
@@ -271,7 +271,7 @@ func TestNodesSeeEachOthersChangesAcrossCompactions(t *testing.T) {
 	for i := range 40 {
 		mark = strings.Repeat("x", 50_000) + fmt.Sprint(i)
 		writer, reader := nodes[i/3%2], nodes[(i/3+1)%2]
-		first.must(writer.ledger.Write(t.Context(), workload.PutState{State: workload.State{ID: "token", Mark: mark}}))
+		first.must(writer.ledger.Write(t.Context(), workload.PutState{ID: "token", Mark: mark}))
 
 		states, err := reader.store.Logins().States(t.Context(), []string{"token"})
 		first.must(err)
@@ -306,8 +306,8 @@ func TestCompactionHidesNoFork(t *testing.T) {
 
 	other := n.another("other", nodeSecret)
 	n.must(other.start())
-	large := workload.PutState{State: workload.State{ID: "token", Mark: strings.Repeat("x", 700_000)}}
-	n.must(other.ledger.Write(t.Context(), large, workload.PutState{State: workload.State{ID: "token"}}))
+	large := workload.PutState{ID: "token", Mark: strings.Repeat("x", 700_000)}
+	n.must(other.ledger.Write(t.Context(), large, workload.PutState{ID: "token"}))
 	expect.Equal(t, "the log was compacted", other.store.Protection().First > 2, true)
 	other.stop()
 	installFork := n.keepAs("fork")

@@ -177,7 +177,7 @@ func TestViews(t *testing.T) {
 	r := newACMERoom(t)
 	ctx, s := t.Context(), r.store.Sessions(r.led)
 	put := func(subject, name, query string) error {
-		return s.Write(ctx, sessions.PutView{Kind: sessions.Officer, Subject: subject, View: sessions.View{Name: name, Query: query}})
+		return s.Write(ctx, sessions.PutView{Kind: sessions.Officer, Subject: subject, Name: name, Query: query})
 	}
 	for i := range sessions.MaxViews {
 		if err := put("ada", fmt.Sprintf("view %02d", i), "san:x"); err != nil {

@@ -49,9 +49,9 @@ func TestQuotasUsed(t *testing.T) {
 	r := newACMERoom(t)
 	busy, idle, unused := [32]byte{1}, [32]byte{2}, [32]byte{3}
 	before := r.now.Add(-time.Second)
-	r.write(nil, batching.Spend{Quota: batching.Quota{Counter: busy}, Uses: 5, At: before})
-	r.write(nil, batching.Spend{Quota: batching.Quota{Counter: busy}, Uses: 2, At: r.now})
-	r.write(nil, batching.Spend{Quota: batching.Quota{Counter: idle}, Uses: 3, At: before})
+	r.write(nil, batching.Spend{Counter: busy, Uses: 5, At: before})
+	r.write(nil, batching.Spend{Counter: busy, Uses: 2, At: r.now})
+	r.write(nil, batching.Spend{Counter: idle, Uses: 3, At: before})
 
 	got, err := r.store.Uses().QuotasUsed(t.Context(), [][32]byte{busy, idle, unused}, r.now)
 	if err != nil {

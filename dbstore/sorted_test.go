@@ -83,8 +83,8 @@ func checkNotes(t *testing.T, s *tables.Store, model []*ca.Certificate) {
 	apply(catalog.Dismiss{Done: last.Done})
 	checkSorted(t, s, q, catalog.EndsLast, lapsed)
 
-	apply(catalog.PutNote{Note: catalog.Note{Owner: "Web", Text: "rack 7", Author: ada}})
-	apply(catalog.PutNote{Note: catalog.Note{Owner: "Pay", Author: ada}, KeepText: true})
+	apply(catalog.PutNote{Owner: "Web", Text: "rack 7", Author: ada})
+	apply(catalog.PutNote{Owner: "Pay", Author: ada, KeepText: true})
 	notes, err := inv.Notes(ctx, [][16]byte{{}, {1}, {2}})
 	if err != nil {
 		t.Fatalf("Notes: %v", err)
@@ -98,7 +98,7 @@ func checkNotes(t *testing.T, s *tables.Store, model []*ca.Certificate) {
 
 	hash, _ := hex.DecodeString(keyOf(good))
 	for _, settled := range []bool{false, true} {
-		apply(catalog.PutBrowserKey{SPKI: [32]byte(hash), Author: catalog.Author{By: good.Requester, At: benchNow}, Settled: settled})
+		apply(catalog.PutBrowserKey{SPKI: [32]byte(hash), By: good.Requester, At: benchNow, Settled: settled})
 		if found, err := inv.UnsavedKeys(ctx, good.Requester, benchNow); err != nil || (len(found) == 0) != settled {
 			t.Errorf("settled %t: %d unsaved keys, %v", settled, len(found), err)
 		}

@@ -22,11 +22,11 @@ func TestSSHCertificatesAreFoundAndSwept(t *testing.T) {
 	put := func(serial uint64, certType uint32, principal string, from int) {
 		t.Helper()
 
-		c := sshca.Certificate{Role: "default", Issuer: fmt.Sprint("key-", certType), Requester: "officer:Ada", Entry: serial}
-		c.Certificate = &ssh.Certificate{
-			Key: signer.PublicKey(), Serial: serial, CertType: certType, ValidPrincipals: []string{principal},
-			ValidAfter: uint64(day(from).Unix()), ValidBefore: uint64(day(from + 30).Unix()),
-		}
+		c := sshca.Certificate{Role: "default", Issuer: fmt.Sprint("key-", certType), Requester: "officer:Ada", Entry: serial,
+			Certificate: &ssh.Certificate{
+				Key: signer.PublicKey(), Serial: serial, CertType: certType, ValidPrincipals: []string{principal},
+				ValidAfter: uint64(day(from).Unix()), ValidBefore: uint64(day(from + 30).Unix()),
+			}}
 		if err := c.SignCert(rand.Reader, signer); err != nil {
 			t.Fatal(err)
 		}

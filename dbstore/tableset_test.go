@@ -91,8 +91,8 @@ func checkListed[C any](t *testing.T, kept C, tableSet func(C) dbstore.TableSet)
 	t.Helper()
 	var fields, listed []uintptr
 	v := reflect.ValueOf(kept)
-	for i := range v.NumField() {
-		fields = append(fields, v.Field(i).Pointer())
+	for _, field := range v.Fields() {
+		fields = append(fields, field.Pointer())
 	}
 	for _, c := range tableSet(kept).Caches {
 		listed = append(listed, reflect.ValueOf(c).Pointer())

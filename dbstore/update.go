@@ -56,7 +56,7 @@ func (s *Store) Update(ctx context.Context, fn func(audit.Tx) error) error {
 // beginTx begins a write transaction. SQLite takes its lock at once, so that the head cannot change before the commit. On PostgreSQL,
 // BEGIN travels with the first statements.
 func (s *Store) beginTx(ctx context.Context) (*Tx, error) {
-	t := &Tx{ctx: context.WithoutCancel(ctx), s: s, deferred: deferred{fast: true}}
+	t := &Tx{ctx: context.WithoutCancel(ctx), s: s, fast: true}
 	t.pipeline.tx = t
 	t.protected.tx = t
 

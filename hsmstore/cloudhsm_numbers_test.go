@@ -169,8 +169,8 @@ func TestCloudHSMImportByOwnWrapping(t *testing.T) {
 }
 
 func TestOwnMLDSASetting(t *testing.T) {
-	m := hsmstore.HSMConfig{Name: "m", Module: "m.so", TokenLabel: "m", JournalPath: "j", PIN: func() (string, error) { return "", nil }}
-	m.MLDSA = ownMLDSA(true)
+	m := hsmstore.HSMConfig{Name: "m", Module: "m.so", TokenLabel: "m", JournalPath: "j", PIN: func() (string, error) { return "", nil },
+		MLDSA: ownMLDSA(true)}
 	expect.Error(t, "a member that gets copies", m.Validate(), "mldsa needs replication: native")
 
 	m.Replication = hsmstore.ReplicateNative

@@ -428,14 +428,12 @@ func (cl *cluster) recordHSM(ctx context.Context, grant *admin.Grant, st HSMStat
 	}
 
 	row := record.PutHSM{
-		HSMRecord: HSMRecord{
-			Name:        st.Name,
-			Serial:      st.Serial,
-			Label:       st.Label,
-			Replication: st.Replication,
-			Role:        st.Role,
-			Standing:    as,
-		},
+		Name:        st.Name,
+		Serial:      st.Serial,
+		Label:       st.Label,
+		Replication: st.Replication,
+		Role:        st.Role,
+		Standing:    as,
 	}
 
 	if _, err := cl.ledger.Append(ctx, audit.Event(audit.OpHSMAdd, f), row); err != nil {

@@ -92,7 +92,7 @@ func (bs *Bootstrap) genesis(ctx context.Context, grant *admin.Grant, g audit.Ge
 	}
 
 	// The Approval has no signed approval. A ceremony process accepts that until SealGenesis, and learns the first user list from it.
-	auth := protocol.Approval{Acts: acts, UserListChain: protocol.UserListChain{UserList: hex.EncodeToString(g.UserList[:])}}
+	auth := protocol.Approval{Acts: acts, UserList: hex.EncodeToString(g.UserList[:])}
 	if err := checkTargets(ctx, pending); err != nil {
 		return err
 	}

@@ -316,10 +316,10 @@ func TestKeyIsNoSigner(t *testing.T) {
 		t.Error("Key is a crypto.Signer")
 	}
 
-	for i := range k.NumMethod() {
-		m := k.Method(i)
-		for j := range m.Type.NumOut() {
-			if out := m.Type.Out(j); out.Implements(signer) && out != reflect.TypeFor[*hsmstore.Operation]() {
+	for m := range k.Methods() {
+		m := m
+		for out := range m.Type.Outs() {
+			if out := out; out.Implements(signer) && out != reflect.TypeFor[*hsmstore.Operation]() {
 				t.Errorf("%s gives a %v", m.Name, out)
 			}
 		}

@@ -25,8 +25,8 @@ func TestNoFlagSkipsVerification(t *testing.T) {
 
 	job, verify := hsmstore.SignJobForTest(alg, private.Public(), alg.Digest([]byte("message")))
 	fields := reflect.ValueOf(job).Elem()
-	for i := range fields.NumField() {
-		if f := fields.Field(i); f.Kind() == reflect.Bool {
+	for _, f := range fields.Fields() {
+		if f := f; f.Kind() == reflect.Bool {
 			*(*bool)(f.Addr().UnsafePointer()) = true
 		}
 	}

@@ -102,7 +102,7 @@ func (op *Operation) awaitWitnesses() error {
 	}
 
 	q := witnessed.Request{
-		Request:  signlimit.Request{Key: op.key.name, Form: opKinds[op.req.Op].Form(), Messages: op.req.messages()},
+		Key: op.key.name, Form: opKinds[op.req.Op].Form(), Messages: op.req.messages(),
 		Ledger:   dr.ledger.ID(),
 		SPKIHash: op.key.spkiHash,
 		Intent:   op.opened.Index,

@@ -56,7 +56,7 @@ func ordersKey() *Key {
 
 func shopCaller() Caller {
 	roles := []rbac.Assignment{{Role: rbac.Encrypter, Key: "orders"}, {Role: rbac.Decrypter, Key: "orders"}}
-	return Caller{Principal: admin.Principal{Kind: admin.ByServiceAccount, Name: "shop", Assignments: roles}}
+	return Caller{Kind: admin.ByServiceAccount, Name: "shop", Assignments: roles}
 }
 
 func TestKeyExportRefusesOneSidedAccess(t *testing.T) {

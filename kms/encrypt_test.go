@@ -27,7 +27,7 @@ func TestMain(m *testing.M) {
 }
 
 var (
-	administrator = kms.Caller{Principal: admin.Principal{Kind: admin.ByAdminToken}}
+	administrator = kms.Caller{Kind: admin.ByAdminToken}
 	unbound       = blob.Binding{}
 )
 

@@ -29,7 +29,7 @@ func newToken(t *testing.T) family {
 }
 
 func secretKey(kind p11object.Kind, label string) p11object.New {
-	return p11object.New{Family: "customers", Attributes: p11object.Attributes{Kind: kind, Label: label, Size: 32}}
+	return p11object.New{Family: "customers", Kind: kind, Label: label, Size: 32}
 }
 
 func dataObject(label, value string) p11object.New {

@@ -14,10 +14,9 @@ import (
 	"chancery/test/kit/kmstest"
 )
 
-var shop = kms.Caller{Principal: admin.Principal{
+var shop = kms.Caller{
 	Kind: admin.ByServiceAccount, Name: "shop", Owner: "officer:ada",
-	Assignments: []rbac.Assignment{{Role: rbac.Encrypter}, {Role: rbac.Decrypter}},
-}}
+	Assignments: []rbac.Assignment{{Role: rbac.Encrypter}, {Role: rbac.Decrypter}}}
 
 func change(kind, name, document string) policy.Change {
 	return policy.Change{Kind: kind, Name: name, Document: []byte(document)}

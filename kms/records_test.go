@@ -34,7 +34,7 @@ func TestAJournalNeverWidensAStoredTenantKey(t *testing.T) {
 	replay := func(at time.Time, journaled tenant.Key) (recoverypolicy.Change, error) {
 		lost, _ := tenant.Entry(tenant.Started, "", "", tenant.Put{Key: enabled})
 		e := &recoverypolicy.Entry{
-			Leaf: audit.Leaf{Time: at, Fields: lost.Fields.Sorted()}, Rows: []audit.RowChange{tenant.Put{Key: journaled}},
+			Time: at, Fields: lost.Fields.Sorted(), Rows: []audit.RowChange{tenant.Put{Key: journaled}},
 		}
 		return Stored(oneTenant{key: doomed}).Replayers()[audit.OpTenantKey](t.Context(), e, report)
 	}

@@ -27,14 +27,14 @@ const (
 
 func program(name, key string) kms.Caller {
 	roles := []rbac.Assignment{{Role: rbac.Encrypter, Key: key}, {Role: rbac.Decrypter, Key: key}}
-	return kms.Caller{Principal: admin.Principal{Kind: admin.ByServiceAccount, Name: name, Assignments: roles}}
+	return kms.Caller{Kind: admin.ByServiceAccount, Name: name, Assignments: roles}
 }
 
 var (
 	maker, confined, user = program("maker", "customers"), program("shop", "customers"), program("user", "customers")
 
 	cryptoOfficer = kms.Caller{
-		Principal: admin.Principal{Kind: admin.ByOfficer, Name: "ada", Assignments: []rbac.Assignment{{Role: rbac.CryptoOfficer}}},
+		Kind: admin.ByOfficer, Name: "ada", Assignments: []rbac.Assignment{{Role: rbac.CryptoOfficer}},
 	}
 )
 
@@ -234,7 +234,7 @@ func TestAFormerNameHoldsOnlyWithinItsFamily(t *testing.T) {
 	f.SetPolicies(kmstest.Policy("customers", fmt.Sprintf(familyPolicy, "")), kmstest.Policy("t-officers",
 		`{"vendor_backup": true, "openers": ["machine:*"], "family": {"names": ["t-*"], "creators": ["machine:other"]}}`))
 	other, reader := program("other", "t-officers"), program("reader", "")
-	k, err := f.Tenants.Create(ctx, other, kms.NewTenant{Name: "t-1", Settings: tenant.Settings{DeletionAllowed: true}})
+	k, err := f.Tenants.Create(ctx, other, kms.NewTenant{Name: "t-1", DeletionAllowed: true})
 	f.succeeds(err)
 	foreign := f.encrypt(other, "t-1")
 	f.succeeds(errOf(f.Tenants.Destroy(ctx, other, "t-1", kms.Destruction{AsVault: true})))
@@ -247,7 +247,7 @@ func TestAFormerNameHoldsOnlyWithinItsFamily(t *testing.T) {
 
 func TestConcurrentRotationsAreAllKeptAndAPeriodRotatesOnce(t *testing.T) {
 	f, ctx := newFamily(t), t.Context()
-	_, err := f.Tenants.Create(ctx, maker, kms.NewTenant{Name: "t-1", Settings: tenant.Settings{RotateAfter: int64(week / time.Second)}})
+	_, err := f.Tenants.Create(ctx, maker, kms.NewTenant{Name: "t-1", RotateAfter: int64(week / time.Second)})
 	f.succeeds(err)
 
 	together := func(do func() error) {
@@ -292,7 +292,7 @@ func TestEachVersionOfEachKeyHasItsOwnHMAC(t *testing.T) {
 // deleted creates a key, and deletes it as Vault does. It returns its ID and a ciphertext.
 func (f family) deleted(name string) (id string, encrypted []byte) {
 	f.t.Helper()
-	k, err := f.Tenants.Create(f.t.Context(), maker, kms.NewTenant{Name: name, Settings: tenant.Settings{DeletionAllowed: true}})
+	k, err := f.Tenants.Create(f.t.Context(), maker, kms.NewTenant{Name: name, DeletionAllowed: true})
 	f.succeeds(err)
 	encrypted = f.encrypt(user, name)
 	f.succeeds(errOf(f.Tenants.Destroy(f.t.Context(), maker, name, kms.Destruction{AsVault: true})))

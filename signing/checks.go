@@ -41,7 +41,7 @@ type checkBook struct {
 
 func (b checkBook) note(ctx context.Context, by string, subjects ...[32]byte) error {
 	now := b.now()
-	err := b.ledger.Write(ctx, PutChecks{Subjects: subjects, Check: Check{By: by, At: now}, Oldest: now.Add(-checkLifetime)})
+	err := b.ledger.Write(ctx, PutChecks{Subjects: subjects, By: by, At: now, Oldest: now.Add(-checkLifetime)})
 	if err != nil {
 		return fmt.Errorf("recording that a file was checked: %w", err)
 	}

@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"chancery/admin"
-	"chancery/admin/oidc"
 	"chancery/admin/workload"
 	"chancery/api/rbac"
 	"chancery/audit"
@@ -106,7 +105,7 @@ func (c ciSystem) planLogin(p *connect.Plan) error {
 
 	role := &workload.Role{Claims: c.claims(p.Repository, refs), Grants: []string{string(rbac.Signer) + ",key=" + p.Key}}
 	role.Lifetimes = workload.Lifetimes{TTL: period.Duration(workload.JobLifetime), MaxTTL: period.Duration(workload.JobLifetime)}
-	login := workload.Login{Method: workload.JWT, Trust: oidc.Trust{Issuer: p.Issuer}, Roles: map[string]*workload.Role{jobRole: role}}
+	login := workload.Login{Method: workload.JWT, Issuer: p.Issuer, Roles: map[string]*workload.Role{jobRole: role}}
 	text, err := json.Marshal(login)
 	if err != nil {
 		return err

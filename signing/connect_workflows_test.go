@@ -21,7 +21,7 @@ func TestWorkflowPinsTheServersClient(t *testing.T) {
 		expect.Lacks(t, "the workflow", workflow.Lines, "--upload")
 		expect.Lacks(t, "the workflow", workflow.Lines, "${{")
 
-		options := connect.Options{Name: "app", Key: "release", Approval: true, Jobs: connect.Jobs{NoTimestamps: true}}
+		options := connect.Options{Name: "app", Key: "release", Approval: true, NoTimestamps: true}
 		expect.Contains(t, "the workflow with approval", system.workflow(site, options).Lines, "--wait --upload")
 	}
 }

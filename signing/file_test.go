@@ -56,7 +56,7 @@ func TestFile(t *testing.T) {
 	} {
 		t.Run(c.key+" "+c.format, func(t *testing.T) {
 			file, err := h.signer.File(t.Context(),
-				signing.FileOrder{Order: signing.Order{Key: c.key, Requester: "test"}, Format: c.format, Fields: c.fields},
+				signing.FileOrder{Key: c.key, Requester: "test", Format: c.format, Fields: c.fields},
 				signing.Upload{Body: strings.NewReader(c.content), Size: -1, Name: c.name})
 			if err != nil {
 				t.Fatal(err)
@@ -107,7 +107,7 @@ func TestCosign(t *testing.T) {
 	h := useFixture(t)
 	const kind = "https://example.org/built/v1"
 	file, err := h.signer.File(t.Context(), signing.FileOrder{
-		Order: signing.Order{Key: "release", Requester: "test"}, Format: "sigstore", Fields: map[string]string{"predicateType": kind},
+		Key: "release", Requester: "test", Format: "sigstore", Fields: map[string]string{"predicateType": kind},
 	},
 		signing.Upload{Body: strings.NewReader("program"), Size: -1, Name: "app.bin"})
 	if err != nil {
@@ -160,7 +160,7 @@ func TestLevels(t *testing.T) {
 	run(t, "certutil", "-A", "-d", "sql:"+nss, "-n", "root", "-t", "C,C,C", "-i", rootFile)
 
 	for level, signatures := range map[pdf.Level]int{pdf.LevelB: 1, pdf.LevelT: 1, pdf.LevelLT: 1, pdf.LevelLTA: 2} {
-		file, err := h.signer.File(t.Context(), signing.FileOrder{Order: signing.Order{Key: "document", Requester: "test"}, Level: level},
+		file, err := h.signer.File(t.Context(), signing.FileOrder{Key: "document", Requester: "test", Level: level},
 			signing.Upload{Body: bytes.NewReader(onePage), Size: -1})
 		if err != nil {
 			t.Fatalf("signing at level %s: %v", level, err)
@@ -212,7 +212,7 @@ func TestLevels(t *testing.T) {
 // A kernel module is signed by a key for digests, which has a certificate from elsewhere here.
 func TestModule(t *testing.T) {
 	h := useFixture(t)
-	order := signing.FileOrder{Order: signing.Order{Key: "tls", Requester: "test"}, Format: "kmod"}
+	order := signing.FileOrder{Key: "tls", Requester: "test", Format: "kmod"}
 	module := "\x7fELF" + strings.Repeat("code", 100)
 	var denial *refusal.Error
 	if _, err := h.signer.File(t.Context(), order, signing.Upload{Body: strings.NewReader(module), Size: -1}); !errors.As(err, &denial) ||
@@ -254,7 +254,7 @@ func TestFileRefused(t *testing.T) {
 		"other formats": {"document", "jar", 1, refusal.AgainstPolicy, "not jar"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := h.signer.File(t.Context(), signing.FileOrder{Order: signing.Order{Key: c.key}, Format: c.format},
+			_, err := h.signer.File(t.Context(), signing.FileOrder{Key: c.key, Format: c.format},
 				signing.Upload{Size: c.size})
 			var denial *refusal.Error
 			if !errors.As(err, &denial) || denial.Code != c.code || !strings.Contains(denial.Detail, c.says) {
@@ -263,7 +263,7 @@ func TestFileRefused(t *testing.T) {
 		})
 	}
 
-	if _, err := h.signer.File(t.Context(), signing.FileOrder{Order: signing.Order{Key: "issuing"}}, signing.Upload{}); !errors.Is(err,
+	if _, err := h.signer.File(t.Context(), signing.FileOrder{Key: "issuing"}, signing.Upload{}); !errors.Is(err,
 		signing.ErrNoKey) {
 		t.Errorf("the key of an issuer: %v", err)
 	}
@@ -294,7 +294,7 @@ func TestNamelessFile(t *testing.T) {
 		"broken document": {"a.pdf", "\n%PDF-1.4", ""},
 		"any octets":      {"", "\x00\x01", "cms"},
 	} {
-		file, err := h.signer.File(t.Context(), signing.FileOrder{Order: signing.Order{Key: "release", Requester: "test"}},
+		file, err := h.signer.File(t.Context(), signing.FileOrder{Key: "release", Requester: "test"},
 			signing.Upload{Body: strings.NewReader(c.content), Size: -1, Name: c.file})
 		var denial *refusal.Error
 		if c.format == "" {

@@ -12,6 +12,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -84,8 +85,8 @@ func build(ctx context.Context, module string, more ...hsmstore.KeySpec) (_ *fix
 	h := &fixture{policies: map[string]string{}}
 	var undo []func()
 	end := func() {
-		for i := len(undo) - 1; i >= 0; i-- {
-			undo[i]()
+		for _, u := range slices.Backward(undo) {
+			u()
 		}
 	}
 

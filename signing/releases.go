@@ -164,7 +164,7 @@ func (v *KeyView) complete(r release.Recipe, o Order) release.Recipe {
 // draft writes the request for a list, whose JSON is encoded.
 func (r *Releases) draft(ctx context.Context, key *KeyView, o ReleaseOrder, encoded []byte) (admin.Ask, error) {
 	p := admin.ReleaseParameters{
-		Why:        admin.Why{Reason: o.Reason},
+		Reason:     o.Reason,
 		Key:        o.Key,
 		SPKI:       fmt.Sprintf("%x", sha256.Sum256(key.SPKI)),
 		Signatures: o.List.Signatures(),

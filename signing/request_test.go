@@ -24,7 +24,7 @@ func TestOrderOf(t *testing.T) {
 
 	for n, reason := range map[int]string{0: "", 32: "", 31: "request: 31 bytes"} {
 		p, err := json.Marshal(admin.SignParameters{
-			Why: admin.Why{Reason: "r"}, Key: "release", Statement: statement, Requester: "machine:ci",
+			Reason: "r", Key: "release", Statement: statement, Requester: "machine:ci",
 			Claims: map[string]string{"ref": "main"}, Request: sum[:n],
 		})
 		if err != nil {
@@ -54,7 +54,7 @@ func TestFailureToReadAPolicyMakesNoReleaseObsolete(t *testing.T) {
 	recheck := s.Running().Actions[admin.SignRelease].Recheck
 
 	for key, reason := range map[string]string{"tls": "", "absent": "no such signing key"} {
-		parameters := must(json.Marshal(admin.ReleaseParameters{Why: admin.Why{Reason: "r"}, Key: key}))
+		parameters := must(json.Marshal(admin.ReleaseParameters{Reason: "r", Key: key}))
 		expect.Outcome(t, "the recheck of a release by key "+key, recheck(t.Context(), parameters), reason)
 	}
 }

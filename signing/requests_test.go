@@ -28,7 +28,7 @@ func (oneRequest) Propose(context.Context, admin.Ask) (*admin.Approval, error) {
 func (r oneRequest) Show(context.Context, string) (*admin.Approval, error) {
 	result := `{"id": "` + base64.StdEncoding.EncodeToString(make([]byte, 32)) + `"}`
 	return &admin.Approval{
-		Record: admin.Record{State: admin.Done, Result: []byte(result)}, Asked: quorum.Proposal{Action: r.action, Requester: "machine:ci"},
+		State: admin.Done, Result: []byte(result), Asked: quorum.Proposal{Action: r.action, Requester: "machine:ci"},
 	}, nil
 }
 

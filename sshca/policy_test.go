@@ -141,7 +141,7 @@ func FuzzPolicy(f *testing.F) {
 func TestRoleIsVisibleToItsRequestersAndToReadersOfPolicies(t *testing.T) {
 	role := &Role{Requesters: []string{"machine:ci"}}
 	visible := func(name string, roles ...rbac.Assignment) bool {
-		return role.VisibleTo(Caller{Principal: admin.Principal{Kind: admin.ByServiceAccount, Name: name, Assignments: roles}})
+		return role.VisibleTo(Caller{Kind: admin.ByServiceAccount, Name: name, Assignments: roles})
 	}
 
 	expect.Equal(t, "visible to its requester", visible("ci"), true)

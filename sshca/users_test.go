@@ -71,7 +71,7 @@ func TestPeopleWithOtherLettersGetTheirOwnName(t *testing.T) {
 		"Jörg@corp.site": "jörg", "O'Brien@corp.site": "o'brien",
 		"İvan@corp.site": "", "jane@corp.ſite": "", "rööt@corp.site": "", `other\jane@corp.site`: "", "jane doe@corp.site": "",
 	} {
-		values := r.values(Caller{Principal: admin.Principal{Kind: admin.ByOIDC, User: address}})
+		values := r.values(Caller{Kind: admin.ByOIDC, User: address})
 		expect.Equal(t, "the principals of "+address, strings.Join(r.usualPrincipals(values), ","), want)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -100,11 +101,12 @@ func (s *Server) readyz(c Context) error {
 	err := s.ready.status(c.Request().Context())
 	if err == nil {
 		c.Response().Header().Set("Cache-Control", "no-store")
-		text := "ready\n"
+		var text strings.Builder
+		text.WriteString("ready\n")
 		for _, f := range s.findings(c) {
-			text += "alarm: " + f.Text + "\n"
+			text.WriteString("alarm: " + f.Text + "\n")
 		}
-		return c.String(http.StatusOK, text)
+		return c.String(http.StatusOK, text.String())
 	}
 
 	p := problem.For(err)

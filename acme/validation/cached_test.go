@@ -18,6 +18,6 @@ func TestFailureSaysHowLongAnAnswerIsCached(t *testing.T) {
 	expect.Contains(t, "a cached absence", detail(dns.Msg{Ns: soa(1200, 3600)}), "another 1200 seconds")
 	expect.Contains(t, "a short negative TTL", detail(dns.Msg{Ns: soa(3600, 60)}), "another 60 seconds")
 	expect.Contains(t, "an old record", detail(dns.Msg{Answer: oldRecord}), "another 45 seconds")
-	expect.Equal(t, "the zone's own server", detail(dns.Msg{MsgHdr: dns.MsgHdr{Authoritative: true}, Ns: soa(60, 60)}), "")
+	expect.Equal(t, "the zone's own server", detail(dns.Msg{Authoritative: true, Ns: soa(60, 60)}), "")
 	expect.Equal(t, "an answer without an SOA record", detail(dns.Msg{}), "")
 }

@@ -136,7 +136,7 @@ func New(c Config) (*Validator, error) {
 	}
 
 	v := &Validator{resolver: r, httpPort: c.HTTPPort, tlsPort: c.TLSPort, timeout: c.Timeout, Dial: egress.Dial,
-		pauses: []time.Duration{300 * time.Millisecond, time.Second}, Policy: egress.Policy{Allow: c.AllowNetworks, Deny: c.DenyNetworks}}
+		pauses: []time.Duration{300 * time.Millisecond, time.Second}, Allow: c.AllowNetworks, Deny: c.DenyNetworks}
 	if v.httpPort == 0 {
 		v.httpPort = 80
 	}

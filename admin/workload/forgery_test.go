@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/json/v2"
 	"errors"
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -94,9 +95,7 @@ func TestOnlyConfiguredKindsOfTokensExist(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			content := contentOf(genuine.Text)
-			for member, value := range test.change {
-				content[member] = value
-			}
+			maps.Copy(content, test.change)
 			wantDenial(t, c, forge(c.Secret.Key, content), test.reason)
 		})
 	}

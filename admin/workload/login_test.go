@@ -250,7 +250,7 @@ func TestChildren(t *testing.T) {
 }
 
 func TestChildOfTheAdminTokenCannotLookWeaker(t *testing.T) {
-	parent := &workload.Token{Principal: admin.Principal{Kind: admin.ByAdminToken}}
+	parent := &workload.Token{Kind: admin.ByAdminToken}
 	_, err := logintest.New(t).Child(t.Context(), parent, workload.Child{Roles: []string{}})
 	expect.Error(t, "a child without roles", err, "all its rights")
 }

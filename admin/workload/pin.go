@@ -43,7 +43,7 @@ func (s *Service) checkPins(ctx context.Context, l *Login, r *Role, t *oidc.Toke
 			denial.Requester = requester
 			return denial
 		case !isPinned && hasID:
-			if err := s.cfg.Ledger.Write(ctx, PutState{State: State{ID: row, Mark: id}}); err != nil {
+			if err := s.cfg.Ledger.Write(ctx, PutState{ID: row, Mark: id}); err != nil {
 				return fmt.Errorf("recording the ID of %s: %w", name, err)
 			}
 		}

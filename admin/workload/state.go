@@ -48,7 +48,7 @@ const everything = "*"
 func EndAll() PutState { return endScope(everything) }
 
 func endScope(scope string) PutState {
-	return PutState{State: State{ID: "scope " + scope, Mark: rand.Text()}}
+	return PutState{ID: "scope " + scope, Mark: rand.Text()}
 }
 
 // scopes returns the IDs of the rows of all scopes that the token is in.

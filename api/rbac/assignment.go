@@ -47,13 +47,14 @@ func (a Assignment) AllowsAny(p Permission) bool {
 
 // String formats an assignment for [ParseAssignment]: "signer,key=release".
 func (a Assignment) String() string {
-	s := string(a.Role)
+	var s strings.Builder
+	s.WriteString(string(a.Role))
 	for _, f := range []struct{ name, value string }{{"issuer", a.Issuer}, {"profile", a.Profile}, {"key", a.Key}} {
 		if f.value != "" {
-			s += "," + f.name + "=" + f.value
+			s.WriteString("," + f.name + "=" + f.value)
 		}
 	}
-	return s
+	return s.String()
 }
 
 // ParseAssignment reads a role with its limits: "registration-officer,issuer=issuing,profile=tls-server".

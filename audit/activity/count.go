@@ -195,7 +195,7 @@ func (c *Counter) countEntries(ctx context.Context, from, to uint64, wanted func
 type tally map[Count]Count
 
 func (t tally) add(key [32]byte, u Use) {
-	id := Count{Key: key, Day: DayOf(u.First), Use: Use{Requester: u.Requester, Action: u.Action}}
+	id := Count{Key: key, Day: DayOf(u.First), Requester: u.Requester, Action: u.Action}
 	sum := id
 	sum.Use = t[id].plus(u)
 	t[id] = sum

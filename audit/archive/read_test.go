@@ -87,7 +87,7 @@ func TestReadRefusesInconsistentFilesWithValidDigests(t *testing.T) {
 }
 
 func TestPersonalDataMustDecryptAndParse(t *testing.T) {
-	s := Segment{Record: Record{Folder: "own"}, Personal: Personal{Key: Key{1}}}
+	s := Segment{Folder: "own", Personal: Personal{Key: Key{1}}}
 	aead, err := s.Personal.Key.aead()
 	if err != nil {
 		t.Fatal(err)

@@ -109,13 +109,12 @@ type testLog struct {
 }
 
 func newLog(t *testing.T) *testLog {
-	return &testLog{t: t, now: today, database: database{
+	return &testLog{t: t, now: today,
 		deleted:     map[uint64]bool{},
 		tiles:       map[[2]uint64][]byte{},
 		openIntents: map[uint64]string{},
 		contents:    map[uint64]*archive.Contents{},
-		userLists:   []audit.UserListRow{userListRow(1, 0)},
-	}}
+		userLists:   []audit.UserListRow{userListRow(1, 0)}}
 }
 
 // begin writes entry 0, which allows some acts.

@@ -486,7 +486,7 @@ func (t *Tally) Uncounted(counts []SignatureCount) (out []Comparison) {
 	for u := range maps.Keys(t.uses) {
 		leftOut := tokens[u.token] && !given[u]
 		if leftOut && t.purposes[u.key] != audit.PurposeSecret {
-			out = append(out, Comparison{SignatureCount: SignatureCount{Token: u.token, Key: u.key}, Name: t.names[u.key]})
+			out = append(out, Comparison{Token: u.token, Key: u.key, Name: t.names[u.key]})
 		}
 	}
 

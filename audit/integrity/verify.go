@@ -517,7 +517,7 @@ func (v *verifier) checkTile(ctx context.Context, t audit.Tile) error {
 	// A tile of level 0 has the hash of each entry, so it shows which entry differs.
 	at := v.lastOK
 	if t.Level == 0 && len(stored) == len(t.Data) {
-		for i := 0; i < audit.TileWidth; i++ {
+		for i := range audit.TileWidth {
 			if string(stored[i*32:i*32+32]) != string(t.Data[i*32:i*32+32]) {
 				at = t.N*audit.TileWidth + uint64(i)
 				break

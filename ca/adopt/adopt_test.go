@@ -189,7 +189,7 @@ func asRefusal(err error) error {
 }
 
 func (k keptCA) Foreign(_ context.Context, _ [32]byte, serial []byte) (*ca.StoredCertificate, error) {
-	return &ca.StoredCertificate{PutCertificate: ca.PutCertificate{Serial: serial, NotAfter: k.cert.NotAfter, DER: k.cert.Raw}}, nil
+	return &ca.StoredCertificate{Serial: serial, NotAfter: k.cert.NotAfter, DER: k.cert.Raw}, nil
 }
 
 // An issuer is in service as soon as its adoption is recorded, and so is its next certificate, beside the previous one.

@@ -66,7 +66,7 @@ func (s *Service) Adopt(ctx context.Context, g *admin.Grant, in Issuer) error {
 
 	spki := hashOfSPKI(cert)
 	row := ca.PutRestoredIssuer{
-		PutIssuer: ca.PutIssuer{Name: in.Name, SPKI: spki, KeyName: in.KeyName, Parent: in.Name, DER: in.DER},
+		Name: in.Name, SPKI: spki, KeyName: in.KeyName, Parent: in.Name, DER: in.DER,
 		CRLNumber: in.CRLNumber,
 		CRLThis:   time.Unix(0, 0),
 		Until:     cert.NotAfter,

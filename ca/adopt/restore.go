@@ -170,7 +170,7 @@ func RestoreIssuers(ctx context.Context, ledger *audit.Ledger, from Predecessor,
 
 		spki := sha256.Sum256(cert.RawSubjectPublicKeyInfo)
 		row := ca.PutRestoredIssuer{
-			PutIssuer: ca.PutIssuer{Name: r.Name, SPKI: spki, KeyName: r.KeyName, Parent: r.Parent, DER: r.DER},
+			Name: r.Name, SPKI: spki, KeyName: r.KeyName, Parent: r.Parent, DER: r.DER,
 			CRLNumber: revocation.NumbersBegin(r.CRLNumber, time.Now()),
 			CRLThis:   time.Unix(0, 0),
 			Until:     cert.NotAfter,

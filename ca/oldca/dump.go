@@ -77,7 +77,7 @@ func copyColumns(line string, tables []string) []string {
 	for _, t := range tables {
 		if strings.EqualFold(t, name) {
 			var columns []string
-			for _, c := range strings.Split(list, ", ") {
+			for c := range strings.SplitSeq(list, ", ") {
 				columns = append(columns, table.Column(strings.Trim(c, `"`)))
 			}
 			return columns

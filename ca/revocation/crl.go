@@ -300,7 +300,7 @@ func (pub *Publisher) openNextShard(ctx context.Context, is *ca.Issuer) error {
 
 	// The new CRL is dated after the CRL of shard 0. For an adopted or restored issuer, every CRL must be newer than the old CA's last CRL,
 	// and a backdated thisUpdate would not be if that CRL was issued a moment ago.
-	r := ca.CRLRecord{CRLKey: ca.CRLKey{Issuer: is.SPKI(), Shard: is.OpenShard() + 1}, Begun: first.Begun}
+	r := ca.CRLRecord{Issuer: is.SPKI(), Shard: is.OpenShard() + 1, Begun: first.Begun}
 	if err := pub.makeCRL(ctx, is, r); err != nil {
 		return fmt.Errorf("opening shard %d: %w", r.Shard, err)
 	}

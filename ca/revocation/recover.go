@@ -136,10 +136,9 @@ func revokeLost(
 		// the CRL until the issuer expires.
 		f.Text(audit.TagState, state)
 		listedUntil = RetentionOfUnknown(reason, issuerEnds)
-		row = ca.LoseSerial{CarryRevocation: ca.CarryRevocation{
+		row = ca.LoseSerial{
 			Issuer: l.Issuer, Serial: l.Serial, Shard: l.Shard, Reason: reason, At: at, NotAfter: issuerEnds,
-			Since: since, ListedUntil: listedUntil,
-		}}
+			Since: since, ListedUntil: listedUntil}
 	case err != nil:
 		return err
 	case l.IfUnknown:

@@ -62,8 +62,7 @@ func (pub *Publisher) crlOf(ctx context.Context, is *ca.Issuer, c *x509.Certific
 	}
 
 	p, err := pub.CurrentCRL(ctx, is.Name(), shard, false)
-	var denial *refusal.Error
-	if errors.As(err, &denial) {
+	if _, ok := errors.AsType[*refusal.Error](err); ok {
 		return nil, nil
 	}
 

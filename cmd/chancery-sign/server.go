@@ -178,8 +178,7 @@ func (s *server) sendOnce(ctx context.Context, op api.Operation, id string, body
 	}
 
 	if resp, err = s.client.Do(req); err != nil {
-		var untrusted *tls.CertificateVerificationError
-		if errors.As(err, &untrusted) {
+		if untrusted, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 			return nil, false, fmt.Errorf(
 				"%s presents a certificate that is not trusted: %w; give its root with --roots, or with chancery-sign login --fingerprint",
 				s.Server, untrusted.Err)

@@ -42,7 +42,7 @@ func TestSecondImplementation(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for _, p := range strings.Fields(string(out)) {
+	for p := range strings.FieldsSeq(string(out)) {
 		if _, ok := allowed[p]; !ok && p != "chancery/cmd/chancery-verify" && !strings.HasPrefix(p, "chancery/verifier/") {
 			t.Errorf("chancery-verify depends on %s", p)
 		}

@@ -40,7 +40,7 @@ func renewIssuer(t *dbstore.Tx, p ca.PutRenewedIssuer, at *audit.StoredLeaf) err
 	if err := putCross(t, p.Issuer, p.Was, int64(at.Index)); err != nil {
 		return err
 	}
-	return putRestoredCross(t, ca.PutRestoredIssuer{PutIssuer: ca.PutIssuer{SPKI: p.Issuer}, Cross: p.Cross}, at)
+	return putRestoredCross(t, ca.PutRestoredIssuer{SPKI: p.Issuer, Cross: p.Cross}, at)
 }
 
 // putRestoredCross stores the certificates of CAs that share the entry of an issuer. They get places below all entries.

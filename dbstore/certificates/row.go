@@ -55,22 +55,20 @@ func (r *certificateRow) authentic(key *dbkey.Key) bool {
 
 func (r *certificateRow) stored() ca.StoredCertificate {
 	return ca.StoredCertificate{
-		Done:    uint64(r.Done),
-		Place:   r.Done,
-		Renewed: r.Renewed,
-		PutCertificate: ca.PutCertificate{
-			Issuer:    column.Hash32(r.Issuer),
-			Serial:    r.Serial,
-			Shard:     uint64(r.Shard),
-			Intent:    uint64(r.Intent),
-			Profile:   r.Profile,
-			Requester: r.Requester,
-			Names:     column.SplitNames(r.Names),
-			NotBefore: time.Unix(r.NotBefore, 0).UTC(),
-			NotAfter:  time.Unix(r.NotAfter, 0).UTC(),
-			SPKI:      column.Hash32(r.SpkiHash),
-			DER:       r.Der,
-		},
+		Done:      uint64(r.Done),
+		Place:     r.Done,
+		Renewed:   r.Renewed,
+		Issuer:    column.Hash32(r.Issuer),
+		Serial:    r.Serial,
+		Shard:     uint64(r.Shard),
+		Intent:    uint64(r.Intent),
+		Profile:   r.Profile,
+		Requester: r.Requester,
+		Names:     column.SplitNames(r.Names),
+		NotBefore: time.Unix(r.NotBefore, 0).UTC(),
+		NotAfter:  time.Unix(r.NotAfter, 0).UTC(),
+		SPKI:      column.Hash32(r.SpkiHash),
+		DER:       r.Der,
 	}
 }
 

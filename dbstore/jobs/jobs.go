@@ -5,6 +5,7 @@ package jobs
 import (
 	"context"
 	"database/sql"
+	"strings"
 	"time"
 
 	"chancery/dbstore"
@@ -79,14 +80,15 @@ func bringForward(t *dbstore.Tx, to time.Time, condition string, args ...any) er
 }
 
 func resume(t *dbstore.Tx, p jobs.Resume) error {
-	drop := "UPDATE jobs SET state = 1, run_at = ?, node = '' WHERE state IN (0, 2) AND kind = ?"
+	var drop strings.Builder
+	drop.WriteString("UPDATE jobs SET state = 1, run_at = ?, node = '' WHERE state IN (0, 2) AND kind = ?")
 	args := []any{p.At.UnixMicro(), p.Kind}
 	for _, target := range p.Targets {
-		drop += " AND substr(job_key, 1, ?) <> ?"
+		drop.WriteString(" AND substr(job_key, 1, ?) <> ?")
 		args = append(args, len(target)+1, target+"/")
 	}
 
-	dropped, err := t.Exec(drop, args...)
+	dropped, err := t.Exec(drop.String(), args...)
 	if err != nil {
 		return err
 	}

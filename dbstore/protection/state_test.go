@@ -24,7 +24,7 @@ func TestWhichPositionMayFollow(t *testing.T) {
 func FuzzOnlyTheWrittenHeadOpens(f *testing.F) {
 	secret := protection.NewSecret([]byte("secret"))
 	state := protection.State{
-		Log:      protection.Log{Position: protection.Position{Generation: 1, Next: 4}},
+		Generation: 1, Next: 4,
 		Receipts: protection.Receipts{List: "8 bytes.", Until: 5},
 	}
 	written := protection.Head{Size: 1, Nodes: []byte("root")}

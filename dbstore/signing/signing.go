@@ -62,7 +62,7 @@ func beginSignature(t *dbstore.Tx, p signing.Begin, at *audit.StoredLeaf) error 
 		return err
 	}
 
-	return keyusage.Spend(t, batching.Spend{Quota: batching.Quota{Counter: p.Key, PerHour: p.PerHour, Total: p.Total}, Uses: 1, At: p.At})
+	return keyusage.Spend(t, batching.Spend{Counter: p.Key, PerHour: p.PerHour, Total: p.Total, Uses: 1, At: p.At})
 }
 
 // putSignature stores a signature in the place of its request.
@@ -82,7 +82,7 @@ func putSignature(t *dbstore.Tx, p signing.PutSignature, at *audit.StoredLeaf) e
 
 // Signature implements [signing.Storage].
 func (s *Reader) Signature(ctx context.Context, id [32]byte) (*signing.Stored, error) {
-	out := signing.Stored{PutSignature: signing.PutSignature{ID: id}}
+	out := signing.Stored{ID: id}
 	var wanted []byte
 	var open int
 

@@ -107,7 +107,7 @@ func OpenSnapshot(ctx context.Context, database string) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Store{Store: core, readers: readers{db: core.DB(), index: inventory.NewIndex()}}, nil
+	return &Store{Store: core, db: core.DB(), index: inventory.NewIndex()}, nil
 }
 
 // LoadPostgres is [dbstore.LoadPostgres] with what the stores must convert.

@@ -161,7 +161,7 @@ func (r rule) checkSample() error {
 		return nil
 	}
 
-	sample := ""
+	var sample strings.Builder
 	for _, part := range r.parts {
 		if strings.ContainsAny(part, "{*") {
 			part = "x"
@@ -169,14 +169,14 @@ func (r rule) checkSample() error {
 		if part == "x" && r.kind == string(san.SID) {
 			part = "1"
 		}
-		sample += part
+		sample.WriteString(part)
 	}
 
-	n, err := san.ParsePrivate(san.Kind(r.kind), sample)
+	n, err := san.ParsePrivate(san.Kind(r.kind), sample.String())
 	if err != nil {
 		return fmt.Errorf("it matches no valid name: %s", refusal.As(err).Detail)
 	}
-	if n.Value != sample {
+	if n.Value != sample.String() {
 		return fmt.Errorf("write it as certificates do, like %s", refusal.Clip(n.Value))
 	}
 
@@ -198,7 +198,8 @@ func (r rule) matches(text string, values map[string]string) bool {
 
 // compile returns the rule as it applies to a requester with these values, or nil if it allows that requester nothing.
 func (r rule) compile(values map[string]string) *regexp.Regexp {
-	expression := "^"
+	var expression strings.Builder
+	expression.WriteString("^")
 	for at, part := range r.parts {
 		one, ok := r.expressionOf(at, values)
 		if !ok {
@@ -207,15 +208,15 @@ func (r rule) compile(values map[string]string) *regexp.Regexp {
 		if one == "" {
 			one = regexp.QuoteMeta(part)
 		}
-		expression += one
+		expression.WriteString(one)
 	}
-	expression += "$"
+	expression.WriteString("$")
 
-	if last := r.compiled.Load(); last != nil && last.String() == expression {
+	if last := r.compiled.Load(); last != nil && last.String() == expression.String() {
 		return last
 	}
 
-	compiled, err := regexp.Compile(expression)
+	compiled, err := regexp.Compile(expression.String())
 	if err != nil {
 		return nil
 	}

@@ -113,7 +113,7 @@ func TestStrangeAttributes(t *testing.T) {
 		"1.3.6.1.4.1.99999.1": true, "1.3.6.1.4.1.311.3.3.1": false, "1.2.840.113549.1.9.16.2.14": false, "1.3.6.1.4.1.311.2.4.1": false,
 	} {
 		f := frame(t, crypto.SHA256, false)
-		for _, part := range strings.Split(oid, ".") {
+		for part := range strings.SplitSeq(oid, ".") {
 			n := 0
 			for _, c := range part {
 				n = 10*n + int(c-'0')

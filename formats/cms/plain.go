@@ -27,14 +27,12 @@ func Plain(signer *x509.Certificate, hash crypto.Hash, digest, value []byte) (*S
 	}
 
 	return &Signature{
-		silent: true,
-		SignedData: SignedData{
-			ContentType: OIDData,
-			Hash:        hash,
-			Chain:       []*x509.Certificate{signer},
-			Value:       slices.Clone(value),
-			scheme:      scheme,
-		},
+		silent:      true,
+		ContentType: OIDData,
+		Hash:        hash,
+		Chain:       []*x509.Certificate{signer},
+		Value:       slices.Clone(value),
+		scheme:      scheme,
 	}, nil
 }
 

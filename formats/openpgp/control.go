@@ -94,7 +94,7 @@ func (c Control) Prepare(f *os.File, o formats.Options) (formats.Prepared, error
 	if err != nil {
 		return nil, err
 	}
-	p := &preparedCleartext{prepared: prepared{file: f, kind: pgptrailer.Text}, eachLine: text.eachLine}
+	p := &preparedCleartext{file: f, kind: pgptrailer.Text, eachLine: text.eachLine}
 	if text.signature != nil {
 		found, err := readSignatures(text.signature)
 		if p.displaced, err = displace(o, found, err, "Debian's tools read one signature"); err != nil {

@@ -172,7 +172,7 @@ func (r RPM) Prepare(f *os.File, o formats.Options) (formats.Prepared, error) {
 		return nil, err
 	}
 
-	p := &preparedRPM{prepared: prepared{file: f, kind: pgptrailer.Binary}, rpm: file}
+	p := &preparedRPM{file: f, kind: pgptrailer.Binary, rpm: file}
 	if err := p.readEarlier(o); err != nil {
 		return nil, err
 	}

@@ -118,10 +118,10 @@ func (s Settings) HSM(pins PINSources) (HSM, error) {
 		WeakUnwrap:  s.WeakUnwrap,
 		SplitSO:     s.SOPIN == SharesPIN,
 		DeviceSO:    s.SOPIN == DevicePIN,
-	}
-	m.Replacement = s.ReplacementSerial
-	m.MLDSA = s.MLDSA
-	m.Env = s.Environment()
+
+		Replacement: s.ReplacementSerial,
+		MLDSA:       s.MLDSA,
+		Env:         s.Environment()}
 
 	if err := s.applyProfile(&m); err != nil {
 		return m, fmt.Errorf("profile: %w; chancery hsm qualify --profile writes this file", err)

@@ -18,8 +18,8 @@ func TestReplacementNeedsTheApprovedTree(t *testing.T) {
 	root := quorum.HexHash(ledger.Head().Root())
 
 	// The unknown algorithm stops an accepted replacement before it writes anything.
-	key := ownKey{}
-	key.Algorithm = "made-up"
+	key := ownKey{
+		Algorithm: "made-up"}
 
 	const changed = "the audit log has changed since the request"
 	for name, c := range map[string]struct {

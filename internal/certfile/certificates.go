@@ -7,6 +7,7 @@ import (
 	"encoding/asn1"
 	"errors"
 	"fmt"
+	"strings"
 
 	"golang.org/x/crypto/cryptobyte"
 	cbasn1 "golang.org/x/crypto/cryptobyte/asn1"
@@ -89,7 +90,7 @@ func Certificates(b []byte) (out [][]byte, err error) {
 		return nil, err
 	}
 
-	kinds := ""
+	var kinds strings.Builder
 	for _, one := range all {
 		switch {
 		case one.Kind == Certificate:
@@ -100,15 +101,15 @@ func Certificates(b []byte) (out [][]byte, err error) {
 			}
 			out = append(out, one.Bytes)
 		default:
-			kinds += ", " + plaintext.Clip(one.Kind, 60)
+			kinds.WriteString(", " + plaintext.Clip(one.Kind, 60))
 		}
 	}
 
-	if len(out) == 0 && kinds == "" {
+	if len(out) == 0 && kinds.String() == "" {
 		return nil, errors.New("it contains no certificate")
 	}
 	if len(out) == 0 {
-		return nil, fmt.Errorf("it contains no certificate, but %s", kinds[2:])
+		return nil, fmt.Errorf("it contains no certificate, but %s", kinds.String()[2:])
 	}
 
 	return out, nil

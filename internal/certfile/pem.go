@@ -101,11 +101,11 @@ func OnlyBlock(b []byte, kind string) (der []byte, err error) {
 		return nil, err
 	}
 
-	others := ""
+	var others strings.Builder
 	for _, block := range all {
 		switch {
 		case block.Type != kind:
-			others += ", " + plaintext.Clip(block.Type, 60)
+			others.WriteString(", " + plaintext.Clip(block.Type, 60))
 		case der != nil:
 			return nil, fmt.Errorf("it contains more than one PEM block %s", kind)
 		default:
@@ -113,8 +113,8 @@ func OnlyBlock(b []byte, kind string) (der []byte, err error) {
 		}
 	}
 
-	if der == nil && others != "" {
-		return nil, fmt.Errorf("it contains no PEM block %s, but %s", kind, others[2:])
+	if der == nil && others.String() != "" {
+		return nil, fmt.Errorf("it contains no PEM block %s, but %s", kind, others.String()[2:])
 	}
 	if der == nil {
 		return nil, fmt.Errorf("it contains no PEM block %s", kind)

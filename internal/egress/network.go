@@ -30,7 +30,7 @@ func (n *Network) Guard(setting string, allow []netip.Prefix) *Guard {
 	}
 
 	return &Guard{
-		Policy:  Policy{Allow: allow},
+		Allow:   allow,
 		Remedy:  "; if that is intended, list its network in " + setting,
 		Proxy:   n.Proxy,
 		network: n,

@@ -98,7 +98,7 @@ func (t router) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // dialProxy connects to a proxy. The operator named it, so only metadata services and our own listeners are forbidden.
 func (g *Guard) dialProxy(ctx context.Context, network, address string) (net.Conn, error) {
-	open := Guard{Policy: Policy{Allow: everywhere, Listen: g.policy().Listen}, Lookup: g.Lookup, Dial: g.Dial}
+	open := Guard{Allow: everywhere, Listen: g.policy().Listen, Lookup: g.Lookup, Dial: g.Dial}
 	return open.DialContext(ctx, network, address)
 }
 

@@ -74,7 +74,7 @@ func TestColumn(t *testing.T) {
 		"0x211339712345678901234567890123456789012 211339712345678901234567890123456789": serial.Hexadecimal,
 	} {
 		var c serial.Column
-		for _, s := range strings.Fields(in) {
+		for s := range strings.FieldsSeq(in) {
 			c.Add(s)
 		}
 		if got := c.Base(); got != want {

@@ -62,7 +62,7 @@ func certify(key, by crypto.Signer, isCA bool, years int) []byte {
 }
 
 func hsmKey(name, purpose, algorithm string, state hsmstore.KeyState, hsms ...string) keys.Key {
-	info := hsmstore.KeyInfo{KeyRecord: hsmstore.KeyRecord{Name: name, Algorithm: algorithm, State: state, Members: hsms}}
+	info := hsmstore.KeyInfo{Name: name, Algorithm: algorithm, State: state, Members: hsms}
 	return keys.Key{Name: name, Purpose: purpose, Versions: []keys.Version{{ClusterKey: name, Info: info}}}
 }
 

@@ -21,7 +21,7 @@ func TestPartThatTheSignerKeepsIsStoredOnce(t *testing.T) {
 		expect.ErrorIs(t, "writing "+file, os.WriteFile(file, head[:], 0o600), nil)
 	}
 
-	a := &Archiver{Config: Config{After: time.Hour}, storedParts: map[string]bool{}}
+	a := &Archiver{After: time.Hour, storedParts: map[string]bool{}}
 	stored := 0
 	pass := func() (partErr error) {
 		err := a.moveParts(m, func([]byte) error {

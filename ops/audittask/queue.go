@@ -87,7 +87,7 @@ func (q *Queue) Start(requester string, order api.AuditOrder) (api.AuditTask, er
 		return api.AuditTask{}, err
 	}
 
-	t := &task{AuditTask: api.AuditTask{ID: rand.Text(), Order: order, State: api.AuditWaiting}, requester: requester}
+	t := &task{ID: rand.Text(), Order: order, State: api.AuditWaiting, requester: requester}
 	q.tasks = append(q.tasks, t)
 
 	select {

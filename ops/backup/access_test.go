@@ -58,7 +58,7 @@ func TestHashOfTokenIsNeverReadable(t *testing.T) {
 
 func TestOldManifestSaysWhatItLacks(t *testing.T) {
 	for version, want := range map[int]bool{keysOnlyVersion: true, manifestVersion: false} {
-		m := Manifest{Document: Document{Version: version}}
+		m := Manifest{Version: version}
 		if said := strings.Join(m.Lacks(), "\n"); strings.Contains(said, "chancery apply") != want {
 			t.Errorf("a manifest of version %d lacks %q, want the advice of chancery apply: %t", version, said, want)
 		}

@@ -82,19 +82,17 @@ func withEveryList() releasedDocument {
 	tags := map[string]string{"z": odd, "a": "", "m": "1", "b": "2", "y": "3"}
 
 	return releasedDocument{
-		Document: Document{
-			Version: manifestVersion, Made: made, Keys: []manifestKey{key}, Issuers: []manifestIssuer{issuer},
-			Blocked:         []manifestBlocked{{Key: strings.Repeat("01", 32), Reason: odd, At: made}},
-			Policies:        []manifestPolicy{{Kind: "profile", Name: "web", JSON: "{}"}},
-			ServiceAccounts: []manifestServiceAccount{{ID: "1", Name: "app"}},
-		},
+		Version: manifestVersion, Made: made, Keys: []manifestKey{key}, Issuers: []manifestIssuer{issuer},
+		Blocked:         []manifestBlocked{{Key: strings.Repeat("01", 32), Reason: odd, At: made}},
+		Policies:        []manifestPolicy{{Kind: "profile", Name: "web", JSON: "{}"}},
+		ServiceAccounts: []manifestServiceAccount{{ID: "1", Name: "app"}},
 		Accounts: []releasedAccount{
 			{ID: "1", Provisioner: "p", Group: odd, Thumbprint: "t", JWK: `{"kty":"EC"}`, Status: acme.Valid, TermsAgreed: true},
 			{ID: "2", Created: made.Add(time.Microsecond)},
 		},
 		Tenants: []tenant.Key{{
 			ID: blob.NewTenantID(), Family: "customers", Versions: []tenant.Version{{Family: 1}},
-			Object: &tenant.Object{Encrypted: []byte{1}}, Settings: tenant.Settings{Tags: tags},
+			Object: &tenant.Object{Encrypted: []byte{1}}, Tags: tags,
 		}},
 		SSHRevoked: []sshca.Revocation{{Key: "SHA256:" + strings.Repeat("A", 43), At: made, By: "officer:ada", Reason: "<stolen>"}},
 	}

@@ -274,20 +274,18 @@ func (m *Manifest) decodeContents() error {
 
 		seen[k.ID], spkis[k.Name] = true, k.SPKI
 		b := hsmstore.BackupKey{
-			KeyRecord: hsmstore.KeyRecord{
-				ID:            hsmstore.KeyID(id),
-				Name:          k.Name,
-				Purpose:       purpose,
-				Algorithm:     k.Algorithm,
-				SPKI:          k.SPKI,
-				Subject:       k.Subject,
-				State:         k.State,
-				CreationEntry: k.CreationEntry,
-				Description:   k.Description,
-			},
-			Way:  k.Way,
-			KEK:  k.KEK,
-			Blob: k.Blob,
+			ID:            hsmstore.KeyID(id),
+			Name:          k.Name,
+			Purpose:       purpose,
+			Algorithm:     k.Algorithm,
+			SPKI:          k.SPKI,
+			Subject:       k.Subject,
+			State:         k.State,
+			CreationEntry: k.CreationEntry,
+			Description:   k.Description,
+			Way:           k.Way,
+			KEK:           k.KEK,
+			Blob:          k.Blob,
 		}
 
 		if err := b.Check(); err != nil {

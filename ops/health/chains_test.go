@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"chancery/ca"
-	"chancery/ca/credential"
 	"chancery/ca/san"
 	"chancery/feature/healthcheck"
 	"chancery/test/kit/expect"
@@ -26,11 +25,11 @@ func TestChainsThatNeedADecisionAreFindings(t *testing.T) {
 	}{
 		"escaped":  {Chains{Escaped: certs}, RevocationEscaped, "partner.example (4a)", "chancery cert revoke --escaped"},
 		"unread":   {Chains{Unread: errors.New("no archive")}, RevocationEscaped, "no archive", "chancery doctor"},
-		"orphaned": {Chains{Survey: credential.Survey{Orphaned: certs}}, RenewalOrphaned, "kiosk.example (4b)", healthcheck.Date(ends)},
-		"endless":  {Chains{Survey: credential.Survey{Endless: certs}}, RenewalEndless, "2, among them", "serial:0x4a,4b"},
+		"orphaned": {Chains{Orphaned: certs}, RenewalOrphaned, "kiosk.example (4b)", healthcheck.Date(ends)},
+		"endless":  {Chains{Endless: certs}, RenewalEndless, "2, among them", "serial:0x4a,4b"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			e := newEvaluation(&Facts{Stored: Stored{Chains: test.chains}})
+			e := newEvaluation(&Facts{Chains: test.chains})
 			revocationChecks{e}.escaped()
 			accessChecks{e}.renewals()
 

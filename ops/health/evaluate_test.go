@@ -52,8 +52,8 @@ func key(name string, purpose audit.Purpose) hsmstore.KeyInfo {
 
 func issuer(name string, lifetime time.Duration, now time.Time) health.Issuer {
 	return health.Issuer{
-		IssuerInfo: ca.IssuerInfo{Name: name, Parent: "root", Key: name},
-		SPKI:       sha256.Sum256([]byte(name)), NotBefore: start, NotAfter: start.Add(lifetime),
+		Name: name, Parent: "root", Key: name,
+		SPKI: sha256.Sum256([]byte(name)), NotBefore: start, NotAfter: start.Add(lifetime),
 		CRLs: []ca.CRLRecord{{Number: 1, ThisUpdate: now, Renew: now.Add(day / 2), NextUpdate: now.Add(day)}},
 	}
 }
@@ -76,7 +76,7 @@ func (f *facts) report() *health.Report { return health.Evaluate(&f.Facts) }
 // sound is a CA of some age in which nothing but time has passed.
 func sound(age time.Duration) *facts {
 	now := start.Add(age)
-	f := &facts{Facts: health.Facts{Now: now, Node: "n1"}}
+	f := &facts{Now: now, Node: "n1"}
 	f.Evaluators = []func(*healthcheck.Present) healthcheck.Verdict{
 		func(p *healthcheck.Present) healthcheck.Verdict { return f.Encryption.Evaluate(p) },
 		func(p *healthcheck.Present) healthcheck.Verdict { return f.Evaluate(p) },
@@ -123,7 +123,7 @@ func serviceAccount(f *facts, name string, age, left time.Duration) *admin.Servi
 
 func quota(f *facts, inHour, inAll uint64, left time.Duration) {
 	used := batching.Used{InHour: inHour, InAll: inAll}
-	limit := healthcheck.Quota{Key: "release", Quota: batching.Quota{PerHour: 10, Total: 100}}
+	limit := healthcheck.Quota{Key: "release", PerHour: 10, Total: 100}
 	f.Quotas = []health.Quota{{Quota: limit, Used: used}}
 	f.QuotasFree = f.Now.Add(left)
 }
@@ -138,7 +138,7 @@ func lostRoot(f *facts, left time.Duration) *health.Issuer {
 	below := issuer("below", 5*year, f.Now)
 	below.Parent, below.Key = "below", "issuing"
 	last := map[uint64]*revocation.Published{0: {NextUpdate: f.Now.Add(left)}}
-	below.Keyless = lostissuer.Issuers{{Record: lostissuer.Record{Name: "lost"}, Published: last}}
+	below.Keyless = lostissuer.Issuers{{Name: "lost", Published: last}}
 	f.Issuers = append(f.Issuers, below)
 	return &f.Issuers[len(f.Issuers)-1]
 }

@@ -8,7 +8,6 @@ import (
 	"chancery/audit"
 	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
-	"chancery/hsmstore/versions"
 	"chancery/ops/health"
 	"chancery/test/kit/expect"
 )
@@ -18,7 +17,7 @@ func TestSpentRateIsReportedOnlyForAKeyInUse(t *testing.T) {
 	closeRoot := func(f *facts) { f.Issuers[root].Closed = true }
 	rotate := func(name string, oldest int) func(*facts) {
 		return func(f *facts) {
-			f.Rotated = []health.Rotated{{Name: name, Schedule: versions.Schedule{Versions: 2, Oldest: oldest}}}
+			f.Rotated = []health.Rotated{{Name: name, Versions: 2, Oldest: oldest}}
 		}
 	}
 

@@ -26,7 +26,7 @@ func TestChats(t *testing.T) {
 	}))
 	defer srv.Close()
 
-	g := &egress.Guard{Policy: egress.Policy{Allow: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}}}
+	g := &egress.Guard{Allow: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}}
 	const evil = "<!channel> [x](https://evil.example) & *b*"
 	send := func(f notifications.Format, into any) {
 		t.Helper()

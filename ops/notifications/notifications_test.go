@@ -64,7 +64,7 @@ func TestOwners(t *testing.T) {
 		"10.1.2.3":            "[all]", "10.2.0.1": "[]", "2001:db8::1": "[pay]", "other.org 10.1.0.1 pay.example.com": "[all pay]",
 	} {
 		var parsed []san.Name
-		for _, text := range strings.Fields(names) {
+		for text := range strings.FieldsSeq(names) {
 			kind := san.DNS
 			switch {
 			case strings.Contains(text, "@"):

@@ -226,8 +226,7 @@ func (s *Service) deliver(ctx context.Context, j jobs.Job) error {
 	}
 
 	err = t.Sender.Send(ctx, idOf(j.Key), p.Notice)
-	var some *LeftOut
-	if errors.As(err, &some) { // another attempt would not reach them either
+	if _, ok := errors.AsType[*LeftOut](err); ok { // another attempt would not reach them either
 		s.cfg.Log.Warn("a notification did not reach all its recipients", "target", p.Target, "err", err)
 		return nil
 	}

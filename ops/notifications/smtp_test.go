@@ -147,8 +147,8 @@ func (r *relay) transact(conn net.Conn) {
 func (r *relay) mail(to ...string) *notifications.Mail {
 	_, port, _ := net.SplitHostPort(r.addr)
 	g := &egress.Guard{
-		Policy: egress.Policy{Allow: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")}},
-		Roots:  r.roots,
+		Allow: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")},
+		Roots: r.roots,
 	}
 	m, err := notifications.NewMail(notifications.MailConfig{
 		Address: "localhost:" + port, Security: notifications.TLS, Username: "ca", Password: func() (string, error) {

@@ -146,8 +146,7 @@ func sign(key []byte, id, stamp string, body []byte) string {
 
 // withoutURL leaves out the URL, which may hold a secret in its path.
 func withoutURL(err error) error {
-	var u *url.Error
-	if errors.As(err, &u) {
+	if u, ok := errors.AsType[*url.Error](err); ok {
 		if u.Timeout() {
 			return fmt.Errorf("no answer within %s: a firewall may be blocking it", sendTime)
 		}

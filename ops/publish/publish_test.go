@@ -39,7 +39,7 @@ import (
 // loopback returns a guard that resolves no name and connects only to this machine, whatever a library asks of it.
 func loopback() *egress.Guard {
 	return &egress.Guard{
-		Policy: egress.Policy{Allow: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}},
+		Allow: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")},
 		Lookup: func(_ context.Context, _, host string) ([]netip.Addr, error) {
 			if host != "127.0.0.1" {
 				return nil, fmt.Errorf("the test does not connect to %s", host)
@@ -284,7 +284,7 @@ func TestS3(t *testing.T) {
 	signed, _, _ := strings.Cut(after, ",")
 
 	headers := map[string]string{}
-	for _, name := range strings.Split(signed, ";") {
+	for name := range strings.SplitSeq(signed, ";") {
 		switch name {
 		case "host":
 			headers[name] = h.last.Host

@@ -33,7 +33,7 @@ func must[T any](v T, err error) T {
 }
 
 func caller(kind admin.PrincipalKind, roles ...string) admin.Caller {
-	by := admin.Caller{Principal: admin.Principal{Kind: kind, Name: "dan"}, Address: "192.0.2.7"}
+	by := admin.Caller{Kind: kind, Name: "dan", Address: "192.0.2.7"}
 	for _, role := range roles {
 		by.Assignments = append(by.Assignments, must(rbac.ParseAssignment(role)))
 	}

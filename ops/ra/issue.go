@@ -149,7 +149,7 @@ func (o *Order) requestCA(ctx context.Context, r ca.Request, profile *certprofil
 	}
 
 	request, err := o.propose(ctx, admin.SignSubordinate, admin.SubordinateParameters{
-		Why: admin.Why{Reason: reason}, Name: certprofile.NameForCA(r.CSR), Issuer: r.Issuer, Profile: r.Profile, CSR: r.CSR,
+		Reason: reason, Name: certprofile.NameForCA(r.CSR), Issuer: r.Issuer, Profile: r.Profile, CSR: r.CSR,
 		PathLen: max(0, profile.MaxPathLen()),
 	})
 	return Issued{Request: request}, err

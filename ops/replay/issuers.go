@@ -234,7 +234,7 @@ func (r *run) adoptedIssuer(e *entry) (recoverypolicy.Change, error) {
 	}
 
 	row := ca.PutRestoredIssuer{
-		PutIssuer: ca.PutIssuer{Name: p.Name, SPKI: spki, KeyName: p.Key, Parent: parent, DER: p.Certificate},
+		Name: p.Name, SPKI: spki, KeyName: p.Key, Parent: parent, DER: p.Certificate,
 		CRLNumber: p.CRLNumber,
 		CRLThis:   time.Unix(int64(this), 0),
 		Until:     cert.NotAfter,

@@ -23,8 +23,8 @@ var table = NewTable(features.All())
 func TestJournalHoldsNoSecrets(t *testing.T) {
 	secret := [32]byte(bytes.Repeat([]byte{0xff}, 32))
 	rows, err := table.DecisionRows(&audit.Leaf{Kind: audit.KindEvent, Op: audit.OpServiceAccount}, rows{
-		admin.PutServiceAccount{ServiceAccount: admin.ServiceAccount{ID: "1", Name: "app", Secret: secret}},
-		acme.PutBinding{Binding: acme.Binding{ID: "2", Key: secret[:]}},
+		admin.PutServiceAccount{ID: "1", Name: "app", Secret: secret},
+		acme.PutBinding{ID: "2", Key: secret[:]},
 	})
 	const want = `[{"name":"machine","row":{"ID":"1","Name":"app"}},{"name":"binding","row":{"ID":"2"}}]`
 	if err != nil || string(rows) != want {

@@ -274,7 +274,7 @@ func (r *run) backup(e *entry) (recoverypolicy.Change, error) {
 	switch state := e.Text(audit.TagState); {
 	case state == "designated" && !e.Has(audit.TagKey):
 		row, _ := recoverypolicy.First[record.PutRecipient](e.Rows)
-		put := record.PutRecipient{RecipientRecord: record.RecipientRecord{Name: name, Serial: serial, Label: row.Label}}
+		put := record.PutRecipient{Name: name, Serial: serial, Label: row.Label}
 		return recoverypolicy.Change{Rows: rows{put}, Says: fmt.Sprintf("backup HSM %s (%s)", name, serial)}, nil
 	case state == "removed" && !e.Has(audit.TagKey):
 		return recoverypolicy.Change{

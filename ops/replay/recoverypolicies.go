@@ -226,7 +226,7 @@ var journaled = []recoverypolicy.Format{
 	recoverypolicy.Whole[admin.CloseEnrolment]("enrolment-closed"),
 	recoverypolicy.Part("certificate", func(p ca.PutCertificate) ca.PutCertificate { return ca.PutCertificate{Profile: p.Profile} }),
 	recoverypolicy.Part("machine", func(p admin.PutServiceAccount) admin.PutServiceAccount {
-		return admin.PutServiceAccount{ServiceAccount: admin.ServiceAccount{ID: p.ID, Name: p.Name}}
+		return admin.PutServiceAccount{ID: p.ID, Name: p.Name}
 	}),
 	recoverypolicy.Part("machine-rotated", func(p admin.RotateServiceAccount) admin.RotateServiceAccount {
 		return admin.RotateServiceAccount{To: admin.ServiceAccount{ID: p.To.ID}, Retire: p.Retire}

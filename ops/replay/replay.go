@@ -409,9 +409,8 @@ func (r *run) append(e *entry, rows ...audit.RowChange) (audit.Opened, error) {
 
 	e.Set(audit.TagReplays, binary.BigEndian.AppendUint64(nil, e.index))
 	return r.tx.Append(e.Leaf, func(index uint64, leaf audit.Leaf) error {
-		var v *audit.Violation
 		err := r.rules.Admit(index, leaf)
-		if errors.As(err, &v) { // the journal is wrong, not the audit log
+		if v, ok := errors.AsType[*audit.Violation](err); ok { // the journal is wrong, not the audit log
 			return errors.New(v.What)
 		}
 		return err

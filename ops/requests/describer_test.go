@@ -22,7 +22,7 @@ import (
 )
 
 var officer = request.Viewer{
-	Principal: admin.Principal{Kind: admin.ByOfficer, Name: "ada", Assignments: []rbac.Assignment{{Role: rbac.CryptoOfficer}}},
+	Kind: admin.ByOfficer, Name: "ada", Assignments: []rbac.Assignment{{Role: rbac.CryptoOfficer}},
 }
 
 func wantWarnings(t *testing.T, got []phrase.Phrase, want ...string) {

@@ -105,7 +105,7 @@ func (s *Service) newPlan(ctx context.Context, requester string, w connect.Optio
 		CheckKey: s.Keys.CheckGenerate, CheckPolicy: s.Policies.Check,
 	}
 	return &connect.Plan{
-		Parameters: connect.Parameters{Options: w, Owner: requester}, Template: template, InForce: set, Server: server,
+		Options: w, Owner: requester, Template: template, InForce: set, Server: server,
 	}, nil
 }
 

@@ -460,7 +460,7 @@ func TestObjectsWithOneShortHandleStayApart(t *testing.T) {
 		short[0] |= 0x80
 		if earlier, collides := seen[string(short)]; collides {
 			for _, id := range []string{earlier, id} {
-				k.objects = append(k.objects, p11object.Object{Key: id, Attributes: p11object.Attributes{Kind: p11object.AES, Label: id}})
+				k.objects = append(k.objects, p11object.Object{Key: id, Kind: p11object.AES, Label: id})
 			}
 		}
 		seen[string(short)] = id

@@ -58,7 +58,7 @@ func generateKey(c *client, s *session, in *reader, a *answer) error {
 	if len(in.rest) >= 4 && binary.BigEndian.Uint32(in.rest) == absentLength { // no parameters, as p11-kit before 0.25.6 says it
 		in.number32()
 	}
-	return makeObject(c, s, draft{Attributes: p11object.Attributes{Kind: kind}}, in, a)
+	return makeObject(c, s, draft{Kind: kind}, in, a)
 }
 
 func createObject(c *client, s *session, in *reader, a *answer) error {
@@ -66,7 +66,7 @@ func createObject(c *client, s *session, in *reader, a *answer) error {
 	if class, named := classOf(peek.attributes(0)); !named || class != ckoData {
 		return &failure{ckrAttributeValueInvalid, errors.New("only data objects can be created; keys are generated, and never imported")}
 	}
-	return makeObject(c, s, draft{Attributes: p11object.Attributes{Kind: p11object.Data}}, in, a)
+	return makeObject(c, s, draft{Kind: p11object.Data}, in, a)
 }
 
 func makeObject(c *client, s *session, d draft, in *reader, a *answer) error {
@@ -121,7 +121,7 @@ func addToSession(c *client, s *session, d draft) (*object, error) {
 		return nil, err
 	}
 
-	m := &member{Object: p11object.Object{Attributes: d.Attributes}, owner: s, value: d.value}
+	m := &member{Attributes: d.Attributes, owner: s, value: d.value}
 	if d.Kind != p11object.Data {
 		m.session = &p11object.SessionKey{Seed: make([]byte, p11object.SeedSize), Kind: d.Kind, Size: d.Size}
 		rand.Read(m.session.Seed)

@@ -85,7 +85,7 @@ func (d *draft) apply(template []attributeValue) error {
 		return &failure{ckrAttributeValueInvalid, err}
 	}
 
-	result := newMember(0, &member{Object: p11object.Object{Attributes: d.Attributes}})
+	result := newMember(0, &member{Attributes: d.Attributes})
 	for _, a := range fixed {
 		value, has := result.values[a.attribute]
 		switch {

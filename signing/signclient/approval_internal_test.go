@@ -33,10 +33,10 @@ func TestInvalidReleaseIsNotSubmitted(t *testing.T) {
 	s.options.many = true
 	s.options.format = "powershell"
 
-	_, err := s.askForRelease(t.Context(), []*outcome{{job: job{path: path}}})
+	_, err := s.askForRelease(t.Context(), []*outcome{{path: path}})
 	expect.ErrorIs(t, "a valid release", err, errSent)
 
 	s.recipe.Attachments = map[string][]byte{"font": {1}}
-	_, err = s.askForRelease(t.Context(), []*outcome{{job: job{path: path}}})
+	_, err = s.askForRelease(t.Context(), []*outcome{{path: path}})
 	expect.Error(t, "a font without a PDF", err, "the release has none")
 }

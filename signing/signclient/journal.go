@@ -54,7 +54,7 @@ type journal struct {
 
 // openJournal continues the journal of the same command, or begins one. Unless keep, it has no file, and only names the run.
 func (s *session) openJournal(keep bool) {
-	s.journal = &journal{runStart: runStart{Run: rand.Text(), Time: s.options.at}, signed: map[string]journalLine{}}
+	s.journal = &journal{Run: rand.Text(), Time: s.options.at, signed: map[string]journalLine{}}
 	if keep {
 		if err := s.journal.open(s.commandIdentity(), s.options); err != nil {
 			s.warn("this run cannot be resumed if it is cut off: %v", err)

@@ -81,7 +81,7 @@ func run(c *cobra.Command, server Server, w options) error {
 // runOne signs one file, and prints one line about it.
 func (s *session) runOne(ctx context.Context) error {
 	w := s.options
-	one := &outcome{job: job{path: w.paths[0], out: w.out}}
+	one := &outcome{path: w.paths[0], out: w.out}
 	s.warnOfIndexes([]job{one.job})
 	s.openJournal(s.asksForRelease())
 	defer s.journal.close()

@@ -138,7 +138,7 @@ func TestAttack_CFG_14_ReproducibleBuild(t *testing.T) {
 	var sums [2][sha256.Size]byte
 	for i := range sums {
 		dir := filepath.Join(t.TempDir(), strings.Repeat("deeper/", i), "src")
-		for _, name := range strings.Fields(files) {
+		for name := range strings.FieldsSeq(files) {
 			b, err := os.ReadFile("../../" + name)
 			if err != nil {
 				continue // it was removed, and that is not committed yet
@@ -182,7 +182,7 @@ func TestAttack_CFG_14_ReproducibleBuild(t *testing.T) {
 		}
 
 		n := 0
-		for _, m := range strings.Split(strings.TrimSpace(used), "\n") {
+		for m := range strings.SplitSeq(strings.TrimSpace(used), "\n") {
 			if m == "" {
 				continue
 			}

@@ -167,10 +167,8 @@ func (m *approval) allow(l *leaf.Leaf) bool {
 		return false
 	}
 	wanted := actsOf(l)
-	for _, a := range wanted {
-		if m.use(a) {
-			return true
-		}
+	if slices.ContainsFunc(wanted, m.use) {
+		return true
 	}
 	return wanted == nil
 }

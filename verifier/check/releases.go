@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"chancery/verifier/folder"
 	"chancery/verifier/leaf"
 )
 
@@ -125,7 +124,7 @@ func (r *userList) narrowedTo(p *panel) *userList {
 		return r
 	}
 
-	narrow := &userList{UserList: folder.UserList{Quorum: p.Need, RPID: r.RPID, Origins: r.Origins}, keys: map[leaf.Hash]key{}}
+	narrow := &userList{Quorum: p.Need, RPID: r.RPID, Origins: r.Origins, keys: map[leaf.Hash]key{}}
 	for hash, k := range r.keys {
 		k.votes = slices.Contains(p.People, k.officer)
 		narrow.keys[hash] = k

@@ -50,7 +50,7 @@ func TestUserListVectors(t *testing.T) {
 	}
 
 	for _, v := range all.Assertions {
-		r := userList{UserList: folder.UserList{RPID: v.RPID, Origins: v.Origins}}
+		r := userList{RPID: v.RPID, Origins: v.Origins}
 		if err := r.verifyAssertion(unhex(v.SPKI), leaf.Hash(unhex(v.Challenge)), unhex(v.Vote)); (err == nil) != v.Good {
 			t.Errorf("verifyAssertion of %q = %v, want it to pass: %t", v.Name, err, v.Good)
 		}

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/verifier/check"
 	"chancery/verifier/leaf"
 )
 
@@ -42,7 +41,7 @@ func (b *ruleBook) profile(entry uint64, op leaf.Op, name, state, text string) l
 
 func (b *ruleBook) grant(entry uint64, action, parameters string) leaf.Hash {
 	digest := b.offer("parameters", "", parameters)
-	b.event(eventAt(entry, leaf.OpGrant, nil), &request{Request: check.Request{Action: action, Parameters: digest}})
+	b.event(eventAt(entry, leaf.OpGrant, nil), &request{Action: action, Parameters: digest})
 	return digest
 }
 

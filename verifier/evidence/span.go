@@ -82,7 +82,7 @@ func findSpan(log *folder.Folder, from, until time.Time, progress func(done, of 
 	}
 
 	size := about.Size
-	finder := spanFinder{span: span{from: from, until: until, size: size}}
+	finder := spanFinder{from: from, until: until, size: size}
 
 	var l leaf.Leaf
 	for first := uint64(0); first < size; first += folder.Width {

@@ -62,7 +62,7 @@ func checkNotBehind(newest, verified check.Checkpoint) error {
 }
 
 func diverges(index uint64, format string, args ...any) error {
-	return &check.Divergence{Violation: check.Violation{Index: index, What: fmt.Sprintf(format, args...)}}
+	return &check.Divergence{Index: index, What: fmt.Sprintf(format, args...)}
 }
 
 // catchUp takes the follower to a checkpoint, by way of the kept checkpoint. It calls verified at each checkpoint where a step ends.

@@ -48,7 +48,7 @@ func poisoned(t *testing.T, s string) *Fixture {
 		{Name: s, State: hsmstore.Down, Since: Start},
 	}
 	f.Keys = []hsmstore.KeyInfo{
-		{KeyRecord: hsmstore.KeyRecord{Name: s, Purpose: 99, Algorithm: s, SPKI: []byte(s), Origin: s, Members: []string{s}}},
+		{Name: s, Purpose: 99, Algorithm: s, SPKI: []byte(s), Origin: s, Members: []string{s}},
 	}
 
 	plain := audit.Text(s, 1000)

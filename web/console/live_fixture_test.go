@@ -68,7 +68,7 @@ func newLiveConsole(t *testing.T) *liveConsole {
 	if err := h.ledger.Genesis(ctx, audit.Genesis{
 		Random: [32]byte{1}, Dev: true, Domain: "d.example", CheckpointKeys: [][]byte{{1}}, UserList: userList.Digest(),
 		Acts: []string{"x"},
-	}, admin.PutUserList{History: admin.History{Base: userList}}); err != nil {
+	}, admin.PutUserList{Base: userList}); err != nil {
 		t.Fatal(err)
 	}
 

@@ -129,7 +129,7 @@ func TestOverviewLeadsToWhatIsStuck(t *testing.T) {
 func TestAttack_WEB_06_Count(t *testing.T) {
 	f := Filled(t)
 	f.Keys = append(f.Keys, hsmstore.KeyInfo{
-		KeyRecord: hsmstore.KeyRecord{Name: "release", Purpose: audit.PurposeCode, State: hsmstore.KeyUsable, SPKI: []byte("release")},
+		Name: "release", Purpose: audit.PurposeCode, State: hsmstore.KeyUsable, SPKI: []byte("release"),
 	})
 	f.Approvals.ChangeUserList(func(r *quorum.UserList) {
 		r.Officers[4].Roles = []rbac.Assignment{{Role: rbac.CryptoOfficer, Key: "release"}}

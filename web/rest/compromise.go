@@ -50,7 +50,7 @@ func (s *CertificateHandlers) preview(_ context.Context, c web.Context, body api
 
 	found, err := s.RA.PreviewCompromise(ctx, web.Principal(c), ra.Compromise{
 		Serials: body.Serials, PublicKeys: body.Keys,
-		Request: compromise.Request{KeyName: body.KeyName, Except: body.Except, Since: since, Limit: cmp.Or(body.Limit, defaultListed)},
+		KeyName: body.KeyName, Except: body.Except, Since: since, Limit: cmp.Or(body.Limit, defaultListed),
 	})
 	if errors.Is(err, compromise.ErrName) {
 		return api.CompromiseImpact{}, problem.New(problem.BadParameter, "%s", err.Error()).At("/key_name", "")

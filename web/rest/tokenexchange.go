@@ -86,8 +86,7 @@ func readTokenRequest(c web.Context, into *api.TokenRequest) error {
 	}
 
 	text, err := bodies.ReadSmall(web.BaseWriter(c), r)
-	var long *http.MaxBytesError
-	if errors.As(err, &long) {
+	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return web.TooLong()
 	}
 	if err != nil {

@@ -117,7 +117,7 @@ func newNode(t *testing.T) *node {
 		genesis := audit.Genesis{Random: [32]byte{1}, Dev: true, Domain: "ca.example", UserList: n.userList.Digest(), Acts: []string{"x"}}
 		genesis.CheckpointKeys = [][]byte{must(x509.MarshalPKIXPublicKey(n.checkpointKey.Public()))}
 		check(t, ledger.Genesis(t.Context(), genesis))
-		check(t, ledger.Write(t.Context(), admin.PutUserList{History: admin.History{Base: n.userList}}))
+		check(t, ledger.Write(t.Context(), admin.PutUserList{Base: n.userList}))
 
 		id := ledger.ID()
 		n.ledger = hex.EncodeToString(id[:])

@@ -190,7 +190,7 @@ func (s *storage) genesis(ctx context.Context, f Founding) (*openCA, error) {
 	if err != nil && !errors.Is(err, audit.ErrExists) {
 		return nil, fmt.Errorf("storing the hash of the admin token: %w", err)
 	}
-	err = s.ledger.Write(ctx, admin.PutUserList{History: admin.History{Base: f.UserList}})
+	err = s.ledger.Write(ctx, admin.PutUserList{Base: f.UserList})
 	if err != nil && !errors.Is(err, audit.ErrExists) {
 		return nil, fmt.Errorf("storing the officers: %w", err)
 	}

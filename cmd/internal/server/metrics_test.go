@@ -31,7 +31,7 @@ import (
 // sampleStats has one member of everything.
 func sampleStats() hsmstore.Stats {
 	m := hsmstore.HSMSnapshot{
-		HSMStatus: hsmstore.HSMStatus{Name: "alpha", State: hsmstore.Up, Sessions: 8, Outstanding: 3, Starts: 2},
+		Name: "alpha", State: hsmstore.Up, Sessions: 8, Outstanding: 3, Starts: 2,
 	}
 	m.Signatures = map[hsmstore.Use]uint64{
 		{Purpose: audit.PurposeIssuer, Mechanism: "CKM_ECDSA"}: 5, {Purpose: audit.PurposeOCSP, Mechanism: "CKM_ECDSA"}: 2,

@@ -36,7 +36,7 @@ const (
 // formats.ErrMalformed, formats.ErrUnsupported, the errors of r and w.
 func Write(w io.Writer, r io.Reader, leave Name) (*Parts, error) {
 	p := &parser{
-		source: source{in: bufio.NewReaderSize(r, 64<<10), line: 1},
+		in: bufio.NewReaderSize(r, 64<<10), line: 1,
 		out:    bufio.NewWriterSize(w, 64<<10),
 		leave:  leave,
 		spaces: map[string][]string{},

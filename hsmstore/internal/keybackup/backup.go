@@ -142,7 +142,7 @@ func (s *Service) wrapTo(
 		f.Hash(audit.TagGrant, grant.Hash())
 
 		if _, err := s.cfg.Ledger.Append(ctx, audit.Event(audit.OpBackup, f), record.PutBackup{
-			BackupRecord: record.BackupRecord{Key: w.Key.ID, Recipient: r.Name, Way: w.Way, KEK: *w.KEK, Blob: w.Blob},
+			Key: w.Key.ID, Recipient: r.Name, Way: w.Way, KEK: *w.KEK, Blob: w.Blob,
 		}); err != nil {
 			return fmt.Errorf("recording the backup of key %s: %w", w.Key.Name, err)
 		}

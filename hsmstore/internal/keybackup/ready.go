@@ -7,7 +7,6 @@ import (
 
 	"chancery/admin"
 	"chancery/hsmstore/internal/pincheck"
-	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/record"
 	"chancery/internal/phrase"
 )
@@ -18,7 +17,7 @@ func (s *Service) CheckRecipients(ctx context.Context, effort admin.Effort, reci
 	for _, r := range recipients {
 		cfg, err := s.cfg.Token(r.Name)
 		if err == nil {
-			token := pincheck.Token{Launcher: process.Launcher{HSM: cfg}, Serial: r.Serial, SO: true, Outside: true}
+			token := pincheck.Token{HSM: cfg, Serial: r.Serial, SO: true, Outside: true}
 			err = s.cfg.Logins.Check(ctx, effort, token)
 		}
 		missing = append(missing, err)

@@ -87,7 +87,7 @@ func (s *Service) openRecipient(
 	// Work that needs the SO is an approved request, whose PINs were checked before it ran. A verification runs unattended, and
 	// must not use up the token's attempts with a wrong PIN.
 	if !so {
-		if err := s.cfg.Logins.Admit(ctx, pincheck.Token{Launcher: process.Launcher{HSM: cfg}, Serial: rec.Serial}); err != nil {
+		if err := s.cfg.Logins.Admit(ctx, pincheck.Token{HSM: cfg, Serial: rec.Serial}); err != nil {
 			return nil, err
 		}
 	}

@@ -208,8 +208,8 @@ type login struct {
 }
 
 func newLogin(t Token, of protocol.PINOf) login {
-	l := login{token: t, name: of.String()}
-	l.account = account{module: t.Module, label: t.TokenLabel, serial: t.Serial, so: of == protocol.PINOfSO}
+	l := login{token: t, name: of.String(),
+		account: account{module: t.Module, label: t.TokenLabel, serial: t.Serial, so: of == protocol.PINOfSO}}
 
 	read := &l.token.PIN
 	if l.so {

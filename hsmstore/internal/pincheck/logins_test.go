@@ -69,7 +69,7 @@ func newBench(t *testing.T) *bench {
 		return b.supplied, nil
 	}
 
-	b.token = Token{Launcher: process.Launcher{HSM: cfg}, SO: true}
+	b.token = Token{HSM: cfg, SO: true}
 	return b
 }
 

@@ -34,8 +34,8 @@ func TestSOSettingsStayWithTheirToken(t *testing.T) {
 }
 
 func TestAnySerialNeedsLabel(t *testing.T) {
-	now := hsmconfig.HSM{TokenLabel: "alpha"}
-	now.Replacement = protocol.AnySerial
+	now := hsmconfig.HSM{TokenLabel: "alpha",
+		Replacement: protocol.AnySerial}
 	for label, want := range map[string]string{"": "", "alpha": protocol.AnySerial} {
 		if got := reread(hsmconfig.HSM{TokenLabel: label}, now).Replacement; got != want {
 			t.Errorf("started with label %q: replacement %q, want %q", label, got, want)

@@ -128,10 +128,10 @@ func (sc *Collector) Collect(ctx context.Context, cfg hsmconfig.HSM, p *process.
 	}
 
 	c := &collection{
-		Collection: Collection{ID: rand.Text(), HSM: cfg.Name, Sets: sets, Have: []string{}, Expires: time.Now().Add(shareTimeout)},
-		proc:       p,
-		full:       make(chan struct{}),
-		dead:       make(chan struct{}),
+		ID: rand.Text(), HSM: cfg.Name, Sets: sets, Have: []string{}, Expires: time.Now().Add(shareTimeout),
+		proc: p,
+		full: make(chan struct{}),
+		dead: make(chan struct{}),
 	}
 	if wanted != nil {
 		c.Minutes = wanted.Minutes()
@@ -277,16 +277,14 @@ func (sc *Collector) WaitAtDevice(hsm, token string) (done func()) {
 		"at_most", process.DeviceTimeout)
 
 	one := &collection{
-		Collection: Collection{
-			ID:      rand.Text(),
-			HSM:     hsm,
-			Device:  true,
-			Token:   token,
-			Key:     []byte{},
-			Sets:    []protocol.ShareSet{},
-			Have:    []string{},
-			Expires: time.Now().Add(process.DeviceTimeout),
-		},
+		ID:      rand.Text(),
+		HSM:     hsm,
+		Device:  true,
+		Token:   token,
+		Key:     []byte{},
+		Sets:    []protocol.ShareSet{},
+		Have:    []string{},
+		Expires: time.Now().Add(process.DeviceTimeout),
 	}
 
 	sc.collections.add(one)

@@ -49,7 +49,7 @@ func (s *signer) chain(changes ...quorum.UserListChange) protocol.UserListChain 
 }
 
 func (s *signer) start() protocol.Start {
-	return protocol.Start{Delivery: protocol.Delivery{UserListChain: s.chain()}}
+	return protocol.Start{UserListChain: s.chain()}
 }
 
 func (s *signer) position() *follower.Position { return must(follower.Read(s.folder)) }

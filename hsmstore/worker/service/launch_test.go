@@ -49,7 +49,7 @@ func TestServerCanStartOnlyRestrictedProcesses(t *testing.T) {
 
 	_, _, err := s.orderFor(request{Command: protocol.WorkerCommand, HSM: "alpha", PINs: protocol.PINs{User: true}})
 	expect.ErrorIs(t, "before the signer follows the audit log", err, follower.ErrNotStarted)
-	start := protocol.Start{Delivery: protocol.Delivery{UserListChain: protocol.UserListChain{Ledger: "01"}}}
+	start := protocol.Start{Ledger: "01"}
 	expect.ErrorIs(t, "the start", follower.Start(s.folder, start, follower.ByServer), nil)
 
 	for name, c := range map[string]struct {
@@ -81,7 +81,7 @@ func TestServerCanDeleteOnlyClosedJournalParts(t *testing.T) {
 
 func TestReportIsSignedByTheIdentityKey(t *testing.T) {
 	s := newService(t)
-	start := protocol.Start{Delivery: protocol.Delivery{UserListChain: protocol.UserListChain{Ledger: "01"}}}
+	start := protocol.Start{Ledger: "01"}
 	expect.ErrorIs(t, "the start", follower.Start(s.folder, start, follower.ByServer), nil)
 	refusals.ReportMissing(s.folder, "alpha", "a use")
 

@@ -54,9 +54,8 @@ func (s Tenants) Do(_ context.Context, c kms.Caller, act kms.TenantAct, _ kms.Te
 // Objects has one AES key.
 type Objects struct{}
 
-var object = p11object.Object{Key: TenantID, Attributes: p11object.Attributes{
-	Kind: p11object.AES, Label: "orders", Size: 32, ID: []byte{1}, Flags: map[p11object.Flag]bool{p11object.Wrap: false},
-}}
+var object = p11object.Object{Key: TenantID,
+	Kind: p11object.AES, Label: "orders", Size: 32, ID: []byte{1}, Flags: map[p11object.Flag]bool{p11object.Wrap: false}}
 
 // List lists the key.
 func (Objects) List(context.Context, admin.Principal, string, string) (p11object.List, error) {

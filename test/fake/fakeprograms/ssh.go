@@ -45,9 +45,9 @@ var (
 // SSHCertificates lists the three, newest first.
 func SSHCertificates() (all []sshca.Certificate) {
 	for i, principal := range []string{"ada", "web1.net.example", "bob"} {
-		c := sshca.Certificate{CA: sshca.DefaultName, Role: sshca.DefaultName, Issuer: "ssh-user", Requester: "officer:" + principal}
-		c.Entry = uint64(9 - i)
-		c.Evidence = "chancery/evidence/v1\nssh default\nrole default\nproof credential officer\n"
+		c := sshca.Certificate{CA: sshca.DefaultName, Role: sshca.DefaultName, Issuer: "ssh-user", Requester: "officer:" + principal,
+			Entry:    uint64(9 - i),
+			Evidence: "chancery/evidence/v1\nssh default\nrole default\nproof credential officer\n"}
 
 		c.Certificate = &ssh.Certificate{
 			Key: sshKey.PublicKey(), Serial: uint64(SSHSerial) + uint64(i), CertType: ssh.UserCert, KeyId: c.Requester,

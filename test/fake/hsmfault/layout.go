@@ -99,8 +99,8 @@ type forgery struct {
 func layoutHash() uint64 {
 	h := fnv.New64a()
 	t := reflect.TypeFor[control]()
-	for i := range t.NumField() {
-		fmt.Fprintf(h, "%s@%d\n", snake(t.Field(i).Name), t.Field(i).Offset)
+	for field := range t.Fields() {
+		fmt.Fprintf(h, "%s@%d\n", snake(field.Name), field.Offset)
 	}
 	fmt.Fprintf(h, "size@%d\n", t.Size())
 	return h.Sum64()

@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -152,8 +153,8 @@ func build(ctx context.Context) (h *CA, err error) {
 	h = &CA{}
 	var undo []func()
 	h.close = func() {
-		for i := len(undo) - 1; i >= 0; i-- {
-			undo[i]()
+		for _, u := range slices.Backward(undo) {
+			u()
 		}
 	}
 
@@ -336,13 +337,11 @@ func (h *CA) Refuses(t testing.TB, what string, f func() error, codes ...refusal
 			return
 		}
 
-		for _, c := range codes {
-			if r.Code == c {
-				if r.Field == "" || len(r.Detail) < 10 || len(r.Detail) > 600 {
-					t.Errorf("%s: poor answer: %v", what, r)
-				}
-				return
+		if slices.Contains(codes, r.Code) {
+			if r.Field == "" || len(r.Detail) < 10 || len(r.Detail) > 600 {
+				t.Errorf("%s: poor answer: %v", what, r)
 			}
+			return
 		}
 
 		t.Errorf("%s: refused with %v, want code %v", what, r, codes)

@@ -680,10 +680,8 @@ func (f *Fixture) fill() {
 		})
 
 		f.Keys = append(f.Keys, hsmstore.KeyInfo{
-			KeyRecord: hsmstore.KeyRecord{
-				ID: hsmstore.KeyID{byte(i)}, Name: k.name, Purpose: k.purpose, Algorithm: k.alg, SPKI: spki, Origin: k.hsms[0],
-				Members: k.hsms, CreationEntry: birth, State: hsmstore.KeyUsable,
-			}, Ready: k.ready,
+			ID: hsmstore.KeyID{byte(i)}, Name: k.name, Purpose: k.purpose, Algorithm: k.alg, SPKI: spki, Origin: k.hsms[0],
+			Members: k.hsms, CreationEntry: birth, State: hsmstore.KeyUsable, Ready: k.ready,
 		})
 	}
 
@@ -802,9 +800,9 @@ func (f *Fixture) Session(t testing.TB, approvals services.Approvals, into kit.S
 
 	now := f.Backend.Now()
 	err = into.Write(t.Context(), sessions.Put{
-		ID: sessions.IDOf(SecretOf(f.drawn.Add(1))),
-		Session: sessions.Session{Kind: sessions.Officer, Subject: officer, Credential: []byte("x"), Entry: entry,
-			Created: now, Seen: now, Authenticated: now, Form: SecretOf(f.drawn.Add(1)), Op: audit.NewOpID()},
+		ID:   sessions.IDOf(SecretOf(f.drawn.Add(1))),
+		Kind: sessions.Officer, Subject: officer, Credential: []byte("x"), Entry: entry,
+		Created: now, Seen: now, Authenticated: now, Form: SecretOf(f.drawn.Add(1)), Op: audit.NewOpID(),
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -22,15 +22,16 @@ func Skeleton(page string) []string {
 
 		case html.StartTagToken, html.SelfClosingTagToken:
 			tok := z.Token()
-			line := tok.Data
+			var line strings.Builder
+			line.WriteString(tok.Data)
 			for _, a := range tok.Attr {
-				line += " " + a.Key
+				line.WriteString(" " + a.Key)
 				if u := strings.ToLower(a.Val); (a.Key == "href" || a.Key == "src" || a.Key == "action" || a.Key == "hx-get") &&
 					!strings.HasPrefix(u, "/console/") && u != "#main" {
-					line += "=" + u
+					line.WriteString("=" + u)
 				}
 			}
-			out = append(out, line)
+			out = append(out, line.String())
 		}
 	}
 }

@@ -80,7 +80,7 @@ func (c fakeCatalog) Sorted(_ context.Context, q ca.Query, o catalog.Order) (out
 	}
 
 	for _, one := range all {
-		out = append(out, ca.StoredCertificate{PutCertificate: ca.PutCertificate{Serial: unhex(one.Serial)}})
+		out = append(out, ca.StoredCertificate{Serial: unhex(one.Serial)})
 	}
 
 	return out, next, nil
@@ -117,9 +117,9 @@ func (f *Fixture) endpoints(context.Context) ([]endpoint.Result, error) {
 		return nil, nil
 	}
 	return []endpoint.Result{
-		{Endpoint: endpoint.Endpoint{Address: "api.corp.example:443"}, At: f.Clock(), DER: all[0].DER},
-		{Endpoint: endpoint.Endpoint{Address: "ldap.corp.example:636"}, At: f.Clock(), DER: all[3].DER},
-		{Endpoint: endpoint.Endpoint{Address: "old.corp.example:8443"}, At: f.Clock(), Problem: "connection refused"},
+		{Address: "api.corp.example:443", At: f.Clock(), DER: all[0].DER},
+		{Address: "ldap.corp.example:636", At: f.Clock(), DER: all[3].DER},
+		{Address: "old.corp.example:8443", At: f.Clock(), Problem: "connection refused"},
 	}, nil
 }
 

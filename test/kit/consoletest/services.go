@@ -26,7 +26,6 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/ca/revocation"
 	"chancery/feature/healthcheck"
-	"chancery/formats/trust"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
 	"chancery/ops/health"
@@ -252,10 +251,8 @@ func examined(ctx context.Context, requester string, u signing.Upload, signature
 	return &examine.Report{
 		Format: "cms", Valid: good, Signatures: []examine.Judgment{
 			{
-				Verdict: trust.Verdict{
-					Valid: good, Signer: string(b), Serial: "4f2a", Time: Start, StampedBy: string(detached), Revocation: "good",
-					Notes: []string{requester},
-				}, Ledger: &examine.Entry{Index: 11},
+				Valid: good, Signer: string(b), Serial: "4f2a", Time: Start, StampedBy: string(detached), Revocation: "good",
+				Notes: []string{requester}, Ledger: &examine.Entry{Index: 11},
 			},
 		},
 	}, nil
@@ -272,7 +269,7 @@ func (f *Fixture) daily(c *Backend) {
 	}
 
 	f.Backup.RecipientStatus = hsmstore.RecipientStatus{
-		RecipientRecord: hsmstore.RecipientRecord{Name: "far", Serial: "ab12", Label: "far-1"}, Keys: 6,
+		Name: "far", Serial: "ab12", Label: "far-1", Keys: 6,
 		Missing: []string{"release-signing"},
 	}
 	f.BackupChecks = []hsmstore.BackupCheck{
@@ -292,9 +289,9 @@ func (f *Fixture) AskToSign(requester string) *admin.Approval {
 type fakeHealth struct{ f *Fixture }
 
 func (h fakeHealth) Report(context.Context) *health.Report {
-	facts := &health.Facts{Now: Start, Live: health.Live{HSMsReady: true, HSMs: h.f.HSMs, Keys: h.f.Keys}}
+	facts := &health.Facts{Now: Start, HSMsReady: true, HSMs: h.f.HSMs, Keys: h.f.Keys}
 	facts.Issuers = []health.Issuer{{
-		IssuerInfo: ca.IssuerInfo{Name: "issuing", Key: "issuing"}, NotAfter: Start.AddDate(5, 0, 0),
+		Name: "issuing", Key: "issuing", NotAfter: Start.AddDate(5, 0, 0),
 		CRLs: []ca.CRLRecord{{Number: 1, ThisUpdate: Start, NextUpdate: Start.AddDate(0, 0, 1)}},
 	}}
 	facts.Routes = []healthcheck.Route{{Profile: "tls-server", Issuer: "issuing", Requests: true}}

@@ -255,8 +255,8 @@ func (b *fakeApprovals) Put(requester, action, parameters string, acts ...string
 
 	hash := quorum.ProposalHash(raw)
 	a := &admin.Approval{
-		Record: admin.Record{Hash: hash, Proposal: raw, Parameters: canonical, Leaf: 0, Expires: p.Expires, State: admin.Pending},
-		ID:     quorum.ProposalID(hash), Asked: p, Quorum: 2,
+		Hash: hash, Proposal: raw, Parameters: canonical, Leaf: 0, Expires: p.Expires, State: admin.Pending,
+		ID: quorum.ProposalID(hash), Asked: p, Quorum: 2,
 	}
 	b.Proposals = append(b.Proposals, a)
 	return a

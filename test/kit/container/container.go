@@ -117,13 +117,14 @@ func (i *Image) Start(t testing.TB, n *Network, s Spec) *Container {
 	}
 
 	root := plaintext.ShellQuote(i.Root)
-	script := fmt.Sprintf("mount --make-rprivate /\nmount -o bind,ro %s %[1]s\nmount -t proc proc %[1]s/proc\n", root)
+	var script strings.Builder
+	script.WriteString(fmt.Sprintf("mount --make-rprivate /\nmount -o bind,ro %s %[1]s\nmount -t proc proc %[1]s/proc\n", root))
 	for _, m := range mounts {
 		options := "bind"
 		if m.ReadOnly {
 			options += ",ro"
 		}
-		script += "mount -o " + options + " " + quote(m.Source, i.mountPoint(t, m)) + "\n"
+		script.WriteString("mount -o " + options + " " + quote(m.Source, i.mountPoint(t, m)) + "\n")
 	}
 
 	uid, gid, _ := strings.Cut(s.User, ":")
@@ -131,7 +132,7 @@ func (i *Image) Start(t testing.TB, n *Network, s Spec) *Container {
 	c.as = slices.Concat(
 		[]string{"setpriv", "--reuid", uid, "--regid", gid, "--clear-groups", "--no-new-privs", "--bounding-set=-all", "--pdeathsig=keep"},
 		[]string{"env", "-i", "-C", s.Dir}, i.Env, s.Env)
-	c.cmd = exec.Command("sh", "-ec", script+"exec chroot "+root+" "+quote(slices.Concat(c.as, s.Command)...))
+	c.cmd = exec.Command("sh", "-ec", script.String()+"exec chroot "+root+" "+quote(slices.Concat(c.as, s.Command)...))
 	c.cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWPID, Pdeathsig: syscall.SIGKILL}
 	c.cmd.Stdout = c.Output.File()
 	c.cmd.Stderr = c.Output.File()

@@ -13,6 +13,7 @@ import (
 	"encoding/hex"
 	"math/big"
 	"net/netip"
+	"slices"
 	"sync"
 	"testing"
 
@@ -264,8 +265,8 @@ func Nested(n int) []byte {
 	}
 
 	var out []byte
-	for i := len(heads) - 1; i >= 0; i-- {
-		out = append(out, heads[i]...)
+	for _, head := range slices.Backward(heads) {
+		out = append(out, head...)
 	}
 
 	return out

@@ -44,11 +44,12 @@ func titleOf(cited string) string {
 
 // Row returns a row of a table.
 func Row(cells ...string) string {
-	row := "|"
+	var row strings.Builder
+	row.WriteString("|")
 	for _, cell := range cells {
-		row += " " + strings.ReplaceAll(cell, "|", `\|`) + " |"
+		row.WriteString(" " + strings.ReplaceAll(cell, "|", `\|`) + " |")
 	}
-	return row + "\n"
+	return row.String() + "\n"
 }
 
 // Heading returns the first two rows of a table.

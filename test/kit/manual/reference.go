@@ -29,19 +29,20 @@ func GenerateReference(t *testing.T, root *cobra.Command, chapters ...Chapter) {
 	missing := leaves(root)
 	var list strings.Builder
 	for _, chapter := range chapters {
-		page := fmt.Sprintf("# Commands: %s\n\nThe [command reference](commands.md) lists all commands, "+
-			"and explains the exit codes and the shared flags.\n\n", chapter.Title)
+		var page strings.Builder
+		page.WriteString(fmt.Sprintf("# Commands: %s\n\nThe [command reference](commands.md) lists all commands, "+
+			"and explains the exit codes and the shared flags.\n\n", chapter.Title))
 		fmt.Fprintf(&list, "## %s\n\n%s", chapter.Title, Heading("Command", "Purpose"))
 
 		for _, c := range chapter.commands(t, root) {
-			page += section(t, c)
+			page.WriteString(section(t, c))
 			link := fmt.Sprintf("[`%s`](%s#%s)", c.CommandPath(), chapter.File, strings.ReplaceAll(c.CommandPath(), " ", "-"))
 			list.WriteString(Row(link, Inline(c.Short)))
 			missing = slices.DeleteFunc(missing, func(other *cobra.Command) bool { return other == c })
 		}
 
 		list.WriteString("\n")
-		Generate(t, "docs/reference/"+chapter.File, source, strings.TrimSpace(page)+"\n")
+		Generate(t, "docs/reference/"+chapter.File, source, strings.TrimSpace(page.String())+"\n")
 	}
 
 	for _, c := range missing {

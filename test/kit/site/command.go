@@ -102,7 +102,7 @@ func (s *Site) Waiting(args ...string) (id string) {
 func (s *Site) Asked(args ...string) (id string) {
 	s.T.Helper()
 	out := s.Command(5, args...)
-	for _, line := range strings.Split(out, "\n") {
+	for line := range strings.SplitSeq(out, "\n") {
 		if word, rest, ok := strings.Cut(line, " "); ok && strings.HasPrefix(rest, "waits for ") {
 			return word
 		}

@@ -296,20 +296,21 @@ func NewCounted(t testing.TB, more string, perMember func(member string) string)
 
 	c := &Counted{Site: New(t), hsms: []string{"alpha", "beta"}, Controls: map[string]*hsmfault.Control{}}
 	module, dir := hsmfault.Build(t), t.TempDir()
-	text := more + "hsm:\n  members:\n"
+	var text strings.Builder
+	text.WriteString(more + "hsm:\n  members:\n")
 	for _, m := range c.hsms {
 		c.Controls[m] = hsmfault.New(t, filepath.Join(dir, m+".control"))
 		home := filepath.Join(c.Dir, "hsm", m)
-		text += fmt.Sprintf(
+		text.WriteString(fmt.Sprintf(
 			"    - name: %s\n      module: %s\n      token: chancery-dev-%s\n      pin: file:%s/pin\n      so_pin: file:%s/so-pin\n"+
 				"%s      env:\n        SOFTHSM2_CONF: %s/softhsm2.conf\n",
-			m, module, m, home, home, perMember(m), home)
+			m, module, m, home, home, perMember(m), home))
 		for _, e := range c.Controls[m].Env() {
 			k, v, _ := strings.Cut(e, "=")
-			text += "        " + k + ": " + v + "\n"
+			text.WriteString("        " + k + ": " + v + "\n")
 		}
 	}
 
-	c.Overlay(text)
+	c.Overlay(text.String())
 	return c
 }

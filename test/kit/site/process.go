@@ -171,14 +171,14 @@ func (s *Site) Workers() (pids []int) {
 		s.T.Fatal(err)
 	}
 
-	all := ""
+	var all strings.Builder
 	for _, task := range tasks {
 		if c, err := os.ReadFile(task); err == nil {
-			all += " " + string(c)
+			all.WriteString(" " + string(c))
 		}
 	}
 
-	for _, f := range strings.Fields(all) {
+	for f := range strings.FieldsSeq(all.String()) {
 		if pid, err := strconv.Atoi(f); err == nil {
 			pids = append(pids, pid)
 		}

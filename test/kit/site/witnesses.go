@@ -16,11 +16,12 @@ import (
 
 // WitnessSettings returns the settings for witnesses on this machine, given their URLs by their keys.
 func WitnessSettings(urls map[string]string) string {
-	settings := "ledger:\n  allow_networks: [127.0.0.0/8]\n  witnesses:\n"
+	var settings strings.Builder
+	settings.WriteString("ledger:\n  allow_networks: [127.0.0.0/8]\n  witnesses:\n")
 	for _, key := range slices.Sorted(maps.Keys(urls)) {
-		settings += fmt.Sprintf("    - url: %s\n      public_key: %s\n", urls[key], key)
+		settings.WriteString(fmt.Sprintf("    - url: %s\n      public_key: %s\n", urls[key], key))
 	}
-	return settings
+	return settings.String()
 }
 
 // AddSettings appends top-level settings to the overlay.

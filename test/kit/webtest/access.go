@@ -27,7 +27,7 @@ func (m FakeServiceAccounts) ByToken(_ context.Context, token string) (admin.Pri
 		return admin.Principal{}, admin.ErrUnknownServiceAccount
 	}
 	p := admin.Principal{Kind: admin.ByServiceAccount, Name: "robot", Owner: "officer:ada"}
-	for _, r := range strings.Split(roles, "+") {
+	for r := range strings.SplitSeq(roles, "+") {
 		p.Assignments = append(p.Assignments, Must(rbac.ParseAssignment(r)))
 	}
 	return p, nil

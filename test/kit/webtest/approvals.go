@@ -35,11 +35,9 @@ func FakeProposal() *admin.Approval {
 	raw := Must(p.Encode())
 	hash := quorum.ProposalHash(raw)
 	return &admin.Approval{ID: quorum.ProposalID(hash), Asked: p, Quorum: 2,
-		Record: admin.Record{
-			Hash: hash, Proposal: raw, Parameters: []byte(`{"name":"k1"}`), Leaf: 3, State: admin.Done, Grant: [32]byte{1},
-			Result: []byte(`{"key":"k1"}`),
-		},
-		Votes: []quorum.VoteRecord{{Officer: "ada", Decision: quorum.Approve, Signature: []byte{0x30, 0}, Leaf: 4}}}
+		Hash: hash, Proposal: raw, Parameters: []byte(`{"name":"k1"}`), Leaf: 3, State: admin.Done, Grant: [32]byte{1},
+		Result: []byte(`{"key":"k1"}`),
+		Votes:  []quorum.VoteRecord{{Officer: "ada", Decision: quorum.Approve, Signature: []byte{0x30, 0}, Leaf: 4}}}
 }
 
 func (b *FakeApprovals) one(id string) (*admin.Approval, error) {

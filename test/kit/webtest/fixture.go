@@ -870,7 +870,7 @@ func (h fakeHSM) HSMs() []hsmstore.HSMStatus {
 func (h fakeHSM) Stats() hsmstore.Stats {
 	return hsmstore.Stats{
 		HSMs: []hsmstore.HSMSnapshot{
-			{HSMStatus: h.HSMs()[0], HSMStats: hsmstore.HSMStats{Latency: [15]uint64{3: 10}, Failures: 1}},
+			{HSMStatus: h.HSMs()[0], Latency: [15]uint64{3: 10}, Failures: 1},
 		},
 	}
 }
@@ -878,11 +878,9 @@ func (h fakeHSM) Stats() hsmstore.Stats {
 func (h fakeHSM) Keys() []hsmstore.KeyInfo {
 	return []hsmstore.KeyInfo{
 		{
-			KeyRecord: hsmstore.KeyRecord{
-				ID: hsmstore.KeyID{1}, Name: "issuing", Purpose: audit.PurposeIssuer, Algorithm: "P-256",
-				SPKI: []byte{0x30}, Origin: "alpha",
-				Members: []string{"alpha"}, State: hsmstore.KeyUsable,
-			},
+			ID: hsmstore.KeyID{1}, Name: "issuing", Purpose: audit.PurposeIssuer, Algorithm: "P-256",
+			SPKI: []byte{0x30}, Origin: "alpha",
+			Members: []string{"alpha"}, State: hsmstore.KeyUsable,
 		},
 	}
 }

@@ -15,7 +15,7 @@ type fakeNode struct{}
 
 func (fakeNode) Status(context.Context) api.Status {
 	now := time.Unix(1790000000, 0)
-	return health.Evaluate(&health.Facts{Now: now, Node: "n", Live: health.Live{HTTPS: &x509.Certificate{NotAfter: now}}}).Status()
+	return health.Evaluate(&health.Facts{Now: now, Node: "n", HTTPS: &x509.Certificate{NotAfter: now}}).Status()
 }
 
 func (fakeNode) Settings() api.Settings {

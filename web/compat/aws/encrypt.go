@@ -161,7 +161,7 @@ func (c *call) decryptRSA(ctx context.Context, in decryptRequest, hash crypto.Ha
 
 // toOpen checks the ciphertext of an encryption key, and finds that key if the request names it.
 func (c *call) toOpen(ctx context.Context, in decryptRequest) (kms.Ciphertext, error) {
-	sealed := kms.Ciphertext{Blob: in.Ciphertext, Binding: blob.Binding{Context: in.Context}}
+	sealed := kms.Ciphertext{Blob: in.Ciphertext, Context: in.Context}
 	if in.Key != "" || c.ignoresCiphertext {
 		k, err := c.symmetricKey(ctx, in.Key)
 		if err != nil {

@@ -180,7 +180,7 @@ func (c *call) scheduleDeletion(ctx context.Context, in changeRequest) (*deletio
 	}
 
 	return &deletionAnswer{
-		keyIDAnswer: keyIDAnswer{Key: c.arn(in.Key, k.ID)}, Date: k.Tenant.DestroyAt.Unix(), State: pendingDeletion,
+		Key: c.arn(in.Key, k.ID), Date: k.Tenant.DestroyAt.Unix(), State: pendingDeletion,
 		Window: max(days, k.Policy.Wait()),
 	}, nil
 }

@@ -52,9 +52,9 @@ var errExportable = kms.Refuse(refusal.Invalid, "exportable and allow_plaintext_
 
 // createTenant makes a tenant key. If another request was first, that is as good.
 func createTenant(ctx context.Context, c *call, in createRequest) error {
-	key := kms.NewTenant{Name: c.key, MACOnly: in.Type == typeHMAC}
-	key.NeedsContext = bool(in.Derived)
-	key.RotateAfter = int64(in.AutoRotate)
+	key := kms.NewTenant{Name: c.key, MACOnly: in.Type == typeHMAC,
+		NeedsContext: bool(in.Derived),
+		RotateAfter:  int64(in.AutoRotate)}
 
 	switch {
 	case in.Type != "" && in.Type != typeAES && in.Type != typeHMAC:

@@ -310,7 +310,7 @@ func (p proxy) decrypt(ctx context.Context, c kms.Caller, k *kms.Key, in *reques
 	h := blob.Header{Key: k.ID, Version: binary.BigEndian.Uint16(in.Metadata[1:]), Nonce: [20]byte(slices.Concat(in.Metadata[3:], in.IV))}
 	p.logUse(in, h)
 	r, err := p.Encryption.Open(ctx, c,
-		kms.Ciphertext{Blob: slices.Concat(h.Bytes(), in.Ciphertext, in.Tag), Binding: blob.Binding{AAD: in.AAD}})
+		kms.Ciphertext{Blob: slices.Concat(h.Bytes(), in.Ciphertext, in.Tag), AAD: in.AAD})
 	if err != nil {
 		return nil, err
 	}

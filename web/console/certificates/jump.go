@@ -26,8 +26,7 @@ func (h *Handlers) findByName(ctx context.Context, v *kit.View, q string) (out [
 
 	found, err := ca.FillPage(ctx, h.Inventory.Certificates,
 		ca.Query{Limit: kit.MaxHits + 1, Terms: terms, At: v.Now, Within: ca.Readable(v.Session.Principal)})
-	var bad *certsearch.Error
-	if errors.As(err, &bad) {
+	if _, ok := errors.AsType[*certsearch.Error](err); ok {
 		return nil, nil
 	}
 	if err != nil {

@@ -146,8 +146,7 @@ func (h *Handlers) list(w http.ResponseWriter, r *kit.Request) error {
 			ca.Query{Before: d.Before, Limit: kit.PerPage, Terms: terms, At: v.Now, Within: ca.Readable(r.Session.Principal)})
 	}
 
-	var bad *certsearch.Error
-	if errors.As(err, &bad) {
+	if bad, ok := errors.AsType[*certsearch.Error](err); ok {
 		d.Bad = SearchError(v, bad)
 	} else if err != nil {
 		return err

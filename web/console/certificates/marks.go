@@ -49,7 +49,7 @@ func author(r *kit.Request) catalog.Author {
 
 func putNote(r *kit.Request, c *ca.Certificate, note catalog.Note) catalog.PutNote {
 	return catalog.PutNote{
-		NoteKey:   catalog.NoteKey{Lineage: catalog.Lineage(c), Issuer: c.Issuer},
+		Lineage: catalog.Lineage(c), Issuer: c.Issuer,
 		Note:      note,
 		AnyIssuer: r.Session.Principal.May(ownership.permission, rbac.Resource{Profile: c.Profile}),
 	}

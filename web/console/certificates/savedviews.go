@@ -92,7 +92,7 @@ func (h *Handlers) saveView(w http.ResponseWriter, r *kit.Request) error {
 	var change audit.RowChange = sessions.PutView{
 		Kind:    r.Session.Kind,
 		Subject: r.Session.Subject,
-		View:    sessions.View{Name: name, Query: q},
+		Name:    name, Query: q,
 	}
 	if r.Fields.Get("forget") == "yes" {
 		change = sessions.DropView{Kind: r.Session.Kind, Subject: r.Session.Subject, Name: name}

@@ -169,10 +169,8 @@ func (h *Handlers) review(w http.ResponseWriter, r *kit.Request) error {
 		AWS: field("aws") != "", VendorBackup: field("vendor_backup") != "", Domains: connect.Domains(field("domains")),
 		Approval: field("approval") != "", Approvers: chosenApprovers(r),
 		Many: field("many") != "", Exclusive: field("exclusive") != "", Namespace: field("namespace"), Cluster: field("cluster"),
-		Jobs: connect.Jobs{
-			Repository: field("repository"), Issuer: field("issuer"), NoTimestamps: field("no_timestamps") != "",
-			Tags: connect.Items(field("tags")), Branches: connect.Items(field("branches")),
-		},
+		Repository: field("repository"), Issuer: field("issuer"), NoTimestamps: field("no_timestamps") != "",
+		Tags: connect.Items(field("tags")), Branches: connect.Items(field("branches")),
 	}
 	if !options.Approval { // the officers stay ticked when the box above them is cleared
 		options.Approvers = nil

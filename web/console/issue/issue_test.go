@@ -126,8 +126,8 @@ func TestParametersFromTheBrowserAreCheckedAgain(t *testing.T) {
 func TestOnlyItsRequesterFollowsARequest(t *testing.T) {
 	f := newFixture(t)
 	f.request = &admin.Approval{
-		Record: admin.Record{State: admin.Done, Parameters: []byte(`{}`), Result: []byte(`{"serial": "` + newSerial + `"}`)},
-		Asked:  quorum.Proposal{Action: admin.IssueCertificate, Requester: "officer:dan"},
+		State: admin.Done, Parameters: []byte(`{}`), Result: []byte(`{"serial": "` + newSerial + `"}`),
+		Asked: quorum.Proposal{Action: admin.IssueCertificate, Requester: "officer:dan"},
 	}
 	f.get("certificate-requests/" + requestID).leadsTo(downloadPath)
 	f.request.Asked.Requester = "officer:ada"

@@ -10,13 +10,14 @@ import (
 
 // RoleText is a role with its limits, in words.
 func (v *View) RoleText(a rbac.Assignment) Untrusted {
-	s := v.Label("role.", string(a.Role))
+	var s strings.Builder
+	s.WriteString(v.Label("role.", string(a.Role)))
 	for _, limit := range []struct{ key, value string }{{"issuer", a.Issuer}, {"profile", a.Profile}, {"key", a.Key}} {
 		if limit.value != "" {
-			s += ", " + v.Lang.Text("limit."+limit.key, limit.value)
+			s.WriteString(", " + v.Lang.Text("limit."+limit.key, limit.value))
 		}
 	}
-	return Untrusted(s)
+	return Untrusted(s.String())
 }
 
 // Requesters is [View.Requester] for several.

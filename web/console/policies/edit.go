@@ -320,8 +320,7 @@ func (h *Handlers) previewProfile(ctx context.Context, v *kit.View, d editData, 
 	}
 
 	p, err := previewer.Preview(ctx, request, "")
-	var denial *refusal.Error
-	if errors.As(err, &denial) {
+	if denial, ok := errors.AsType[*refusal.Error](err); ok {
 		return &previewData{Problem: kit.Untrusted(v.Lang.Error(denial))}, nil
 	}
 	if err != nil {

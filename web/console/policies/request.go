@@ -66,8 +66,7 @@ func (h *Handlers) draftPolicy(w http.ResponseWriter, r *kit.Request, change pol
 
 // refusalText tells the user why a document is invalid. It returns "" for any other error.
 func refusalText(l kit.Lang, err error) kit.Untrusted {
-	var r *refusal.Error
-	if errors.As(err, &r) {
+	if r, ok := errors.AsType[*refusal.Error](err); ok {
 		return kit.Untrusted(audit.Text(strings.TrimPrefix(l.Phrase(phrase.OfError(r)), "document: "), 1024))
 	}
 	return ""

@@ -50,8 +50,7 @@ func (h *Handlers) findEnrolment(ctx context.Context, w http.ResponseWriter, r *
 
 	secret := strings.TrimSpace(r.Fields.Get("secret"))
 	e, err := h.Enrolments.Find(ctx, secret)
-	var denial *refusal.Error
-	if errors.As(err, &denial) {
+	if _, ok := errors.AsType[*refusal.Error](err); ok {
 		h.Recorder.Refused(audit.Refusal{Kind: "console:enrol", Detail: "unknown link", Client: r.ClientAddr()})
 		return e, enrolData{Problem: "enrol.unknown"}, nil
 	}
@@ -243,8 +242,7 @@ func (h *Handlers) enrolFinish(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	_, _, err = h.Enrolments.Finish(ctx, d.Secret, seen)
-	var denial *refusal.Error
-	if errors.As(err, &denial) {
+	if denial, ok := errors.AsType[*refusal.Error](err); ok {
 		d.Problem, d.Detail = "enrol.refused", kit.Untrusted(r.Lang.Error(denial))
 		return h.showEnrol(w, r, d.status(), d)
 	}

@@ -92,8 +92,7 @@ func (h *Handlers) signIn(w http.ResponseWriter, r *kit.Request) error {
 
 	userList := userLists.Current()
 	o, credential, err := h.verifyAssertion(ctx, toSignIn, r.Fields.Get("assertion"), userList)
-	var refused *refusedPasskey
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*refusedPasskey](err); ok {
 		waiting, err := h.waitingEnrolment(ctx, userLists, r.Fields.Get("assertion"))
 		if err != nil {
 			return err

@@ -77,8 +77,7 @@ func (h *Handlers) stepUp(w http.ResponseWriter, r *kit.Request) error {
 		err = &refusedPasskey{errors.New("the passkey is another officer's")}
 	}
 
-	var refused *refusedPasskey
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*refusedPasskey](err); ok {
 		r.Site.Log.Warn("failed step-up", "id", r.ID, "officer", r.Session.Officer.Name, "remote", r.Addr(), "err", refused.error)
 		h.Recorder.Refused(audit.Refusal{Kind: "console:step-up", Detail: "passkey refused", Client: r.ClientAddr()})
 		return h.showStepUp(w, r, http.StatusUnauthorized, stepUpData{To: to, Problem: "signin.wrong"})

@@ -51,8 +51,7 @@ func (s *Timestamps) stamp(c web.Context) error {
 	}
 
 	ask, err := timestamp.ReadRequest(body, append([]x509.OID{s.TSA.Policy()}, s.Earlier...)...)
-	var refusal *timestamp.Refusal
-	if errors.As(err, &refusal) {
+	if refusal, ok := errors.AsType[*timestamp.Refusal](err); ok {
 		answer, err := refusal.Response()
 		if err != nil {
 			return err

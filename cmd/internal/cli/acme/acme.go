@@ -46,11 +46,12 @@ func problemText(p *acme.Problem) string {
 	if p == nil {
 		return ""
 	}
-	text := string(p.Type[strings.LastIndex(string(p.Type), ":")+1:]) + ": " + p.Detail
+	var text strings.Builder
+	text.WriteString(string(p.Type[strings.LastIndex(string(p.Type), ":")+1:]) + ": " + p.Detail)
 	for _, s := range p.Subproblems {
-		text += "; " + cmp.Or(s.Identifier, &acme.Identifier{}).Value + ": " + s.Detail
+		text.WriteString("; " + cmp.Or(s.Identifier, &acme.Identifier{}).Value + ": " + s.Detail)
 	}
-	return text
+	return text.String()
 }
 
 // stepView is a [validation.Step] with the member names that acme order test --json prints.

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"chancery/cmd/internal/cli/client"
-	"chancery/cmd/internal/connection"
 	"chancery/internal/p11object"
 	"chancery/signing/agent"
 	_ "chancery/test/kit/nocloud"
@@ -49,7 +48,7 @@ func TestOnlyTheServerHasTheLastWord(t *testing.T) {
 			}))
 			defer front.Close()
 
-			remote := &client.Remote{Target: connection.Target{Server: front.URL}, Anonymous: true}
+			remote := &client.Remote{Server: front.URL, Anonymous: true}
 			server := &familyServer{server: remote, patience: time.Minute}
 			if _, err := server.Use(t.Context(), p11object.Use{}); !errors.Is(err, x.want) || errors.Is(err, agent.ErrRepeated) {
 				t.Errorf("got %v, want %v", err, x.want)
@@ -70,7 +69,7 @@ func TestARefusalAfterALostAnswerIsMarked(t *testing.T) {
 	}))
 	defer front.Close()
 
-	server := &familyServer{server: &client.Remote{Target: connection.Target{Server: front.URL}, Anonymous: true}, patience: time.Minute}
+	server := &familyServer{server: &client.Remote{Server: front.URL, Anonymous: true}, patience: time.Minute}
 	if err := server.Destroy(t.Context(), "k"); !errors.Is(err, agent.ErrRefused) || !errors.Is(err, agent.ErrRepeated) {
 		t.Errorf("Destroy = %v, want ErrRefused and ErrRepeated", err)
 	}
@@ -88,7 +87,7 @@ func TestTheAgentWarnsAtItsStart(t *testing.T) {
 	}
 
 	var log strings.Builder
-	remote := &client.Remote{Target: connection.Target{Server: front.URL}, Anonymous: true}
+	remote := &client.Remote{Server: front.URL, Anonymous: true}
 	_, err = (&agentFlags{family: "orders"}).loadFamily(t.Context(), remote, access, slog.New(slog.NewTextHandler(&log, nil)))
 	if err != nil || !strings.Contains(log.String(), "AES will fail") {
 		t.Errorf("%v; the log: %s", err, log.String())

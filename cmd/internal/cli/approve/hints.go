@@ -40,12 +40,12 @@ func votingHint(r *client.Remote, a *Proposal) string {
 	}
 
 	keys, _ := filepath.Glob(filepath.Join(r.Dir, "officers", "*.pem"))
-	lines := ""
+	var lines strings.Builder
 	for _, key := range keys {
 		if name := strings.TrimSuffix(filepath.Base(key), ".pem"); a.Requester != quorum.OfficerRequester(name) {
-			lines += line + " --officer " + plaintext.ShellQuote(name) + folder + "\n"
+			lines.WriteString(line + " --officer " + plaintext.ShellQuote(name) + folder + "\n")
 		}
 	}
 
-	return "To approve it:\n\n" + cmp.Or(lines, line+" --officer NAME --officer-key FILE"+folder+"\n") + "\n"
+	return "To approve it:\n\n" + cmp.Or(lines.String(), line+" --officer NAME --officer-key FILE"+folder+"\n") + "\n"
 }

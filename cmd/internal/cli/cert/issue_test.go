@@ -52,8 +52,8 @@ func TestIssueKeepsKeyOfLostAnswer(t *testing.T) {
 			defer s.Close()
 
 			dir := t.TempDir()
-			is := issuance{out: dir + "/www"}
-			is.API = client.Remote{Server: s.URL, TokenFile: dir + "/token", Roots: dir + "/roots.pem"}
+			is := issuance{out: dir + "/www",
+				API: client.Remote{Server: s.URL, TokenFile: dir + "/token", Roots: dir + "/roots.pem"}}
 			if c.answer == nil {
 				is.API.Server = strings.Replace(s.URL, "127.0.0.1", "localhost", 1) // not a name in its certificate
 			}

@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/cmd/internal/cli/client"
-	"chancery/cmd/internal/connection"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol"
 	"chancery/test/kit/expect"
@@ -31,7 +30,7 @@ func TestShareIsForWhatWasEndorsed(t *testing.T) {
 	c := &cobra.Command{}
 	signers.Flag(c)
 	expect.ErrorIs(t, "the flag", c.Flags().Set("signer", protocol.SignerFingerprint(endorsement.Signer)), nil)
-	expect.ErrorIs(t, "Load", signers.Load(c, &client.Remote{Target: connection.Target{Source: "a test"}}), nil)
+	expect.ErrorIs(t, "Load", signers.Load(c, &client.Remote{Source: "a test"}), nil)
 
 	check := func(change func(*hsmstore.Collection)) error {
 		one := hsmstore.Collection{HSM: "vault", Key: offered.SPKI, Minutes: offered.Minutes, Endorsement: endorsement}

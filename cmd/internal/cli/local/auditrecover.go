@@ -41,7 +41,7 @@ func auditLogOnlyCommand() *cobra.Command {
 				return exit.Errorf(exit.Usage, "--old-copy requires --request")
 			}
 
-			options := recovery.LedgerOptions{PlanOptions: recovery.PlanOptions{Reason: reason, Lifetime: r.lifetime}}
+			options := recovery.LedgerOptions{Reason: reason, Lifetime: r.lifetime}
 			if oldCopy {
 				options.Loss = recovery.LossAssumed
 			}

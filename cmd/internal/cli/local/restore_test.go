@@ -69,7 +69,7 @@ func TestSignFile(t *testing.T) {
 		return c.Execute()
 	}
 
-	if err := (&restoreFlags{requestFiles: requestFiles{request: file, lifetime: time.Hour, out: &out}}).plan(m); err != nil {
+	if err := (&restoreFlags{request: file, lifetime: time.Hour, out: &out}).plan(m); err != nil {
 		t.Fatal(err)
 	}
 	if err := sign("ada"); err != nil {

@@ -55,7 +55,7 @@ func TestLinksAreNotFollowed(t *testing.T) {
 func TestNewestSetComesFirst(t *testing.T) {
 	set := func(name, in string, recoveries, day int) candidate {
 		label := sets.Label{Recoveries: recoveries, Made: time.Date(2026, 1, day, 0, 0, 0, 0, time.UTC)}
-		return candidate{Set: sets.Set{Name: name, Label: label}, in: in}
+		return candidate{Name: name, Label: label, in: in}
 	}
 
 	var order []string

@@ -31,10 +31,10 @@ func (s *Session) GenerateKeyPair(
 		return 0, 0, err
 	}
 
-	wanted := keystore.Key{Algorithm: algorithm}
-	wanted.Label = string(privateValues[pkcs11.CKA_LABEL])
-	wanted.CKAID = privateValues[pkcs11.CKA_ID]
-	wanted.Subject = privateValues[pkcs11.CKA_SUBJECT]
+	wanted := keystore.Key{Algorithm: algorithm,
+		Label:   string(privateValues[pkcs11.CKA_LABEL]),
+		CKAID:   privateValues[pkcs11.CKA_ID],
+		Subject: privateValues[pkcs11.CKA_SUBJECT]}
 	if wanted.Mechanisms, err = mechanismsOf(privateValues[pkcs11.CKA_ALLOWED_MECHANISMS], wanted); err != nil {
 		return 0, 0, err
 	}

@@ -32,7 +32,7 @@ var errOvertaken = errors.New("another checkpoint was signed in the meantime; fe
 // checkpointJob unwraps an [protocol.OpSignCheckpoint]. A malformed frame becomes an empty request, which ends the worker.
 func checkpointJob(f protocol.Frame) job {
 	proof, request, _ := protocol.ParseSignCheckpoint(f.Payload)
-	return job{Frame: protocol.Frame{ID: f.ID, Op: protocol.OpSign, Payload: request}, arrived: time.Now(), proof: &proof}
+	return job{ID: f.ID, Op: protocol.OpSign, Payload: request, arrived: time.Now(), proof: &proof}
 }
 
 // admitCheckpoint makes a body the last checkpoint of a key, or answers the request and returns false. keyuse has checked the body's form.

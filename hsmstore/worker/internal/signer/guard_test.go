@@ -152,7 +152,7 @@ func TestWorkerSignsOnlyTheCheckpointThatTheSignerHasRead(t *testing.T) {
 	check(t, os.WriteFile(folder.Authority(), []byte("ledger 01\n"), 0o600))
 
 	read := logformat.Tree{Size: 2, Range: []tlog.Hash{{1}}}
-	start := protocol.Start{Tree: read, Delivery: protocol.Delivery{UserListChain: protocol.UserListChain{Ledger: "01"}}}
+	start := protocol.Start{Tree: read, Ledger: "01"}
 	check(t, follower.Start(folder, start, follower.ByServer))
 	shown := protocol.Entries{Round: 1, Checkpoint: &protocol.Continuation{Size: 2, Root: read.Root()}}
 	_, err := follower.Follow(folder, shown, time.Now())

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"chancery/hsmstore/journal"
@@ -250,9 +251,9 @@ func (j *journalWriter) newest(kind journal.Kind, key [32]byte) (journal.Record,
 			return journal.Record{}, false, err
 		}
 
-		for i := len(recs) - 1; i >= 0; i-- {
-			if recs[i].Kind == kind && recs[i].Key == key {
-				return recs[i], true, nil
+		for _, rec := range slices.Backward(recs) {
+			if rec.Kind == kind && rec.Key == key {
+				return rec, true, nil
 			}
 		}
 

@@ -19,7 +19,7 @@ import (
 // approvedJob unwraps an [protocol.OpSignApproved]. A malformed frame becomes an empty request, which ends the worker.
 func approvedJob(f protocol.Frame) job {
 	signedApproval, request := protocol.ParseSignApproved(f.Payload)
-	return job{Frame: protocol.Frame{ID: f.ID, Op: protocol.OpSign, Payload: request}, arrived: time.Now(), signedApproval: signedApproval}
+	return job{ID: f.ID, Op: protocol.OpSign, Payload: request, arrived: time.Now(), signedApproval: signedApproval}
 }
 
 // checkSignedApprovals returns what the messages of a request would spend. encoded is the request's signed approval, or empty. An error

@@ -368,8 +368,7 @@ func (w *worker) load(id uint64, req protocol.LoadRequest) {
 	bad := map[string]string{}
 	for _, p := range req.Keys {
 		k, err := w.findKey(p)
-		var f *protocol.Fault
-		if errors.As(err, &f) {
+		if f, ok := errors.AsType[*protocol.Fault](err); ok {
 			w.fail(f)
 			return
 		}

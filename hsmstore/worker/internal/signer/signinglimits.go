@@ -115,7 +115,7 @@ func (w *worker) admit(
 	}
 
 	q := witnessed.Request{
-		Request:  signlimit.Request{Key: k.name, Form: kind.Form(), Messages: messages, Contents: contents},
+		Key: k.name, Form: kind.Form(), Messages: messages, Contents: contents,
 		Ledger:   b.Ledger,
 		SPKIHash: b.SPKIHash,
 		Intent:   intent,

@@ -166,13 +166,11 @@ func MechanismNumbers(list []*pkcs11.Mechanism) (out []uint) {
 // Classify turns an error of a module into the fault that it means for the process (PKCS#11 §5.1). PIN errors are their own
 // kind, because they must never be retried.
 func Classify(doing string, err error) *protocol.Fault {
-	var f *protocol.Fault
-	if errors.As(err, &f) {
+	if f, ok := errors.AsType[*protocol.Fault](err); ok {
 		return f
 	}
 
-	var rv pkcs11.Error
-	if errors.As(err, &rv) {
+	if rv, ok := errors.AsType[pkcs11.Error](err); ok {
 		switch rv {
 		case pkcs11.CKR_PIN_INCORRECT, pkcs11.CKR_PIN_INVALID, pkcs11.CKR_PIN_LEN_RANGE, pkcs11.CKR_PIN_EXPIRED, pkcs11.CKR_PIN_LOCKED,
 			pkcs11.CKR_USER_PIN_NOT_INITIALIZED:

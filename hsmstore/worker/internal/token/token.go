@@ -247,8 +247,8 @@ func barePoint(value []byte) []byte {
 // nativeUint reads a CK_ULONG of any width.
 func nativeUint(b []byte) uint {
 	var n uint
-	for i := len(b) - 1; i >= 0; i-- { // little-endian, as on every platform that we build for
-		n = n<<8 | uint(b[i])
+	for _, v := range slices.Backward(b) { // little-endian, as on every platform that we build for
+		n = n<<8 | uint(v)
 	}
 	return n
 }
