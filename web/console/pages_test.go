@@ -297,7 +297,7 @@ func TestTemplateRules(t *testing.T) {
 	urlAttr := regexp.MustCompile(
 		`\s(hx-(?:get|post|put|patch|delete|query|action|push-url|replace-url|boost)|href|src|action|formaction)="((?:\{\{(?:"[^"]*"|` +
 			`[^"}])*\}\}|[^"{])*)"`)
-	built := regexp.MustCompile(`^\{\{(asset|url(\.[A-Z][A-Za-z]*){2})( [.$][A-Za-z.]*| "[a-z.]*"| 0)*\}\}$`)
+	built := regexp.MustCompile(`^\{\{(asset|url(\.[A-Z][A-Za-z]*){2})( [.$][A-Za-z.]*| "[a-z.]*"| 0| true| false)*\}\}$`)
 
 	// Data of continue.html is a Path; html/template cares for href and action, but not for hx-*
 	fixed := map[string]bool{"href #main": true, "hx-replace-url true": true, "href {{.Data}}": true, "href {{.}}": true}
