@@ -162,7 +162,7 @@ func (o *oldCA) found(cli site.CommandLine, s *site.Site, good, gone, late strin
 	} {
 		out := cli.Run(0, "cert", "list", " "+search) // a PEM looks like a flag
 		for _, file := range []string{good, gone, late} {
-			if has := strings.Contains(out, "\n"+serialIn(t, file)+" "); has != slices.Contains(want, file) {
+			if has := strings.Contains(out, " "+serialIn(t, file)+"\n"); has != slices.Contains(want, file) {
 				t.Errorf("the search %.40q finds %s: %v, want the opposite:\n%s", search, filepath.Base(file), has, out)
 			}
 		}

@@ -215,11 +215,11 @@ func TestBackupAndRestore(whole *testing.T) {
 			}
 
 			for _, args := range [][]string{
-				append([]string{"rehearse", "--config", config}, id...),
-				append([]string{"restore", "--request", filepath.Join(out, "no")}, id...),
+				{"backup", "verify", "--config", config},
+				{"recover", "from-manifest", "--request", filepath.Join(out, "no")},
 			} {
-				text := bare(7, append([]string{"hsm", args[0], "--manifest", bad}, args[1:]...)...)
-				expect.Contains(t, "hsm "+args[0]+" with "+what, text, "manifest")
+				text := bare(7, slices.Concat(args, []string{"--manifest", bad}, id)...)
+				expect.Contains(t, args[0]+" with "+what, text, "manifest")
 			}
 		}
 
@@ -749,9 +749,11 @@ func forgedManifest(t testing.TB, manifest, config, ledgerID string, older bool)
 		t.Fatal(err)
 	}
 
-	for _, args := range [][]string{{"rehearse", "--config", config}, {"restore", "--request", filepath.Join(dir, "request.json")}} {
-		out, code := program.Run(t, nil, program.Chancery,
-			append([]string{"hsm", args[0], "--manifest", forged, "--ledger", ledgerID}, args[1:]...)...)
+	for _, args := range [][]string{
+		{"backup", "verify", "--config", config},
+		{"recover", "from-manifest", "--request", filepath.Join(dir, "request.json")},
+	} {
+		out, code := program.Run(t, nil, program.Chancery, append(args, "--manifest", forged, "--ledger", ledgerID)...)
 		if code != 7 || !strings.Contains(out, "belongs to audit log "+hex.EncodeToString(id[:])) {
 			t.Errorf("ATTACK WORKED: %s takes a ledger of somebody else: %d %s", args[0], code, out)
 		}

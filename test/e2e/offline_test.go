@@ -188,8 +188,8 @@ func TestOfflineRoot(whole *testing.T) {
 	t.Step("only enough true shares activate it", func() {
 		// Fewer officers than are needed, one of them twice, and a forged share open nothing.
 		file, out = s.TempFile("deep.yaml", offlineCeremony), filepath.Join(t.TempDir(), "deep.json")
-		if text := cli.Run(0, "ceremony", "plan", file); strings.Count(text, "offline member vault") != 1 {
-			t.Errorf("the plan must name the offline member vault once:\n%s", text)
+		if text := cli.Run(0, "ceremony", "plan", file); strings.Count(text, "offline HSM vault") != 1 {
+			t.Errorf("the plan must name the offline HSM vault once:\n%s", text)
 		}
 
 		cli.Run(5, "ceremony", "run", file, "--transcript", out, "--no-wait")
