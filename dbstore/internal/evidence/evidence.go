@@ -57,7 +57,7 @@ func Put(t *dbstore.Tx, record []byte) (column []byte, err error) {
 
 	// An ending that is there is not written again, unless it was damaged.
 	const put = `INSERT INTO evidence_ending (id, text) VALUES (?, ?)
-		ON CONFLICT DO UPDATE SET text = excluded.text WHERE text <> excluded.text`
+		ON CONFLICT (id) DO UPDATE SET text = excluded.text WHERE evidence_ending.text <> excluded.text`
 	ending := record[at:]
 	id := idOf(ending)
 	return slices.Concat(record[:at], []byte{0}, id), t.Put(put, id, ending)
