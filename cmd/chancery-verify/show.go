@@ -15,10 +15,10 @@ func show(out io.Writer, r result) {
 		fmt.Fprintf(out, "             %d of them were verified before\n", r.From)
 	}
 
-	fmt.Fprintf(out, "key uses     %d, each recorded before it began: %d completed, %d failed, %d interrupted, %d in progress\n",
+	fmt.Fprintf(out, "operations   %d uses of keys, each recorded before it began: %d completed, %d failed, %d interrupted, %d in progress\n",
 		r.Intents, r.Done, r.Failed, r.Orphans, r.Open)
 	if r.Uses > 0 {
-		fmt.Fprintf(out, "batches      some of these uses are batches, which list %d operations\n", r.Uses)
+		fmt.Fprintf(out, "batches      some of these are batches, which together list %d requests\n", r.Uses)
 	}
 	fmt.Fprintf(out, "certificates %d issued and %d revoked, each as the audit log records it\n", r.Certificates, r.Revocations)
 	fmt.Fprintf(out, "CRLs         %d, each with every revocation that it must list\n", r.CRLs)

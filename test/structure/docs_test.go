@@ -105,8 +105,8 @@ func TestDocsPathsAndTargets(t *testing.T) {
 func TestDocsLoneFlags(t *testing.T) {
 	flags := manual.AllFlags(t)
 	for page, text := range manual.Pages(t) {
-		if path.Dir(page) == "docs/clients" {
-			continue // about the flags of other programs
+		if path.Dir(page) == "docs/clients" || page == "docs/operating/upgrade.md" || page == "CHANGELOG.md" {
+			continue // about the flags of other programs, or of earlier releases
 		}
 		for _, name := range manual.Flags(strings.Join(manual.Find("(`--[^`]*)", text), " ")) {
 			if !slices.Contains(flags, name) {

@@ -89,10 +89,10 @@ func showVerified(w io.Writer, rep integrity.NodeReport) {
 		line("archived", "%d of these entries were read from the archive", rep.Archived)
 	}
 
-	line("key uses", "%d, each recorded before it began: %d completed, %d failed, %d interrupted, %d in progress",
+	line("operations", "%d uses of keys, each recorded before it began: %d completed, %d failed, %d interrupted, %d in progress",
 		rep.Intents, rep.Done, rep.Failed, rep.Orphans, rep.Open)
 	if rep.Uses > 0 {
-		line("batches", "some of these uses are batches, which list %d operations", rep.Uses)
+		line("batches", "some of these are batches, which together list %d requests", rep.Uses)
 	}
 	line("certificates", "%d issued and %d revoked, each as the audit log records it", rep.Certificates, rep.Revocations)
 	line("approvals", "%d approved requests, each with enough valid signatures of officers", rep.Grants)
