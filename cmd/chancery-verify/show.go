@@ -15,7 +15,8 @@ func show(out io.Writer, r result) {
 		fmt.Fprintf(out, "             %d of them were verified before\n", r.From)
 	}
 
-	fmt.Fprintf(out, "operations   %d uses of keys, each recorded before it began: %d completed, %d failed, %d interrupted, %d in progress\n",
+	fmt.Fprintf(out, "operations   %d uses of keys, each recorded before it began: "+
+		"%d completed, %d failed, %d interrupted, %d in progress\n",
 		r.Intents, r.Done, r.Failed, r.Orphans, r.Open)
 	if r.Uses > 0 {
 		fmt.Fprintf(out, "batches      some of these are batches, which together list %d requests\n", r.Uses)

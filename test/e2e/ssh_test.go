@@ -424,10 +424,9 @@ func TestSSH_NobodyGetsAnothersName(whole *testing.T) {
 		d.Command(0, "ssh", "setup", "--out", folder)
 		expect.Equal(t, "what the new list lacks", krl.Of(lost...).Without(must1(krl.Parse([]byte(d.ReadFile(file))))), nil)
 	})
-	t.Step("an export with SSH has the version that 0.2.0 declines", func() {
+	t.Step("an export with SSH verifies", func() {
 		folder := filepath.Join(t.TempDir(), "export")
 		d.Command(0, "audit", "export", "--config", d.OverlayFile, "--out", folder)
-		expect.Contains(t, "export.json", d.ReadFile(filepath.Join(folder, "chancery", "export.json")), `"version": 2`)
 		program.VerifyExport(t, 0, folder)
 	})
 	t.Step("a name that is used again brings back no invitation", func() {

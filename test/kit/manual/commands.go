@@ -10,8 +10,7 @@ import (
 
 const flagPattern = "(?:^|[ `[])--([a-z][a-z0-9-]*)"
 
-// CheckCommands checks every command line on any page against a program. Only names are compared. Hidden earlier names may
-// appear only on the pages about earlier versions.
+// CheckCommands checks every command line on any page against a program. Only names are compared.
 func CheckCommands(t *testing.T, root *cobra.Command) {
 	t.Helper()
 
