@@ -317,7 +317,6 @@ func TestKeyIsNoSigner(t *testing.T) {
 	}
 
 	for m := range k.Methods() {
-		m := m
 		for out := range m.Type.Outs() {
 			if out := out; out.Implements(signer) && out != reflect.TypeFor[*hsmstore.Operation]() {
 				t.Errorf("%s gives a %v", m.Name, out)
