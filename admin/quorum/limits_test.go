@@ -102,3 +102,23 @@ func TestUserListIsValidUpToEachLimit(t *testing.T) {
 		}
 	}
 }
+
+// The text is hashed into every proposal, so a change to it voids all that officers have signed.
+func TestPolicyTextIsFixed(t *testing.T) {
+	list := votersList(4)
+	list.CLI = 1
+	list.Groups = []quorum.Group{
+		{Name: "security", Quorum: 2, Members: []string{"officer-0", "officer-1", "officer-2"}},
+		{Name: "legal", Quorum: 1, Members: []string{"officer-3"}},
+	}
+
+	expect.Equal(t, "Policy", list.Policy(), `chancery/policy/v1
+approve 2 of 4
+by CLI key 1
+group legal 1 of 1
+group security 2 of 3
+requester no
+vote final
+lifetime 604800
+`)
+}
