@@ -182,7 +182,7 @@ func BindingLines(s connect.Site, b Binding, domains []string) []connect.Snippet
 		host = `"$(hostname -f)"` // the same lines serve each of many servers
 	}
 
-	// A single client's first line was released as it is, for programs that read it.
+	// A single client gets the root by its fingerprint, which keeps the lines short.
 	root := s.Bootstrap()
 	if s.RootPEM != "" && (s.ForBrowser || b.Reusable) {
 		root = s.WriteRoot()

@@ -42,7 +42,7 @@ func (b *Approvals) Vote(ctx context.Context, id string, v Ballot) (*Approval, e
 
 	// An older node may have come back since the request was made, and would spend the votes as soon as they are stored.
 	if v.Decision == quorum.Approve {
-		if err := b.checkOneVersion(ctx); err != nil {
+		if err := CheckOneVersion(ctx, b.cfg.Nodes); err != nil {
 			return nil, err
 		}
 	}

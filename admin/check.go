@@ -79,7 +79,7 @@ func (b *Approvals) checkAsk(ctx context.Context, f inForce, a Ask) ([]byte, []s
 	if parameters, err = b.completeAsk(ctx, a, parameters); err != nil {
 		return nil, nil, err
 	}
-	if err := b.checkOneVersion(ctx); err != nil {
+	if err := CheckOneVersion(ctx, b.cfg.Nodes); err != nil {
 		return nil, nil, err
 	}
 

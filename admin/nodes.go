@@ -13,14 +13,15 @@ type Nodes interface {
 	OlderNodes(ctx context.Context) (int, error)
 }
 
-// checkOneVersion refuses while a node of an older version runs. Such a node takes any request that has its votes, even one that it cannot
-// carry out, and it might not load what a newer node puts into force. So no request is made, approved or carried out meanwhile.
-func (b *Approvals) checkOneVersion(ctx context.Context) error {
-	if b.cfg.Nodes == nil {
+// CheckOneVersion refuses while a node of an older version runs; nodes may be nil. Such a node takes any request that has its votes, even
+// one that it cannot carry out, and it might not load what a newer node puts into force. So no request is made, approved or carried out
+// meanwhile.
+func CheckOneVersion(ctx context.Context, nodes Nodes) error {
+	if nodes == nil {
 		return nil
 	}
 
-	older, err := b.cfg.Nodes.OlderNodes(ctx)
+	older, err := nodes.OlderNodes(ctx)
 	if err != nil {
 		return fmt.Errorf("looking for nodes of an older version: %w", err)
 	}

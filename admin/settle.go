@@ -120,7 +120,7 @@ func (b *Approvals) obstacle(ctx context.Context, effort Effort, name string, pa
 		return errors.New("this node does not know the request, and leaves it to a node of the version that made it")
 	}
 
-	if err := b.checkOneVersion(ctx); err != nil {
+	if err := CheckOneVersion(ctx, b.cfg.Nodes); err != nil {
 		return err
 	}
 

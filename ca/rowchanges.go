@@ -170,6 +170,7 @@ type RevokedSerial struct {
 	At     time.Time
 	Since  time.Time // see [Revocation]
 	Leaf   uint64    // the index of the audit log entry that records it
+	Shard  uint64
 }
 
 // Query selects certificates, newest first.

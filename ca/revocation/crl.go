@@ -208,14 +208,6 @@ func (pub *Publisher) reissueDue(ctx context.Context, inBackground bool) (next t
 			continue
 		}
 
-		if r.Shard == 0 && is.OpenShard() > 0 {
-			left, err := pub.leavesShardsToOlderNodes(ctx)
-			failed(is, err)
-			if left {
-				continue
-			}
-		}
-
 		wait := pub.batchDelay(is, r, pub.cfg.Now())
 		batching := inBackground && wait > 0
 		if batching && !pub.isUrgent(is, r) {
@@ -237,20 +229,6 @@ func (pub *Publisher) reissueDue(ctx context.Context, inBackground bool) (next t
 	}
 
 	return next, errors.Join(errs...)
-}
-
-// leavesShardsToOlderNodes reports whether a node of release 0.5.0 may be running. It takes an issuer's complete CRL for a forgery if the
-// issuer has shards. So it alone opens shards, and signs shard 0 of an issuer that has them, until it is upgraded.
-func (pub *Publisher) leavesShardsToOlderNodes(ctx context.Context) (bool, error) {
-	if pub.cfg.Nodes == nil {
-		return false, nil
-	}
-
-	older, err := pub.cfg.Nodes.OlderNodes(ctx)
-	if err != nil {
-		return true, fmt.Errorf("looking for nodes of an older version: %w", err)
-	}
-	return older > 0, nil
 }
 
 // isUrgent reports whether a CRL must not wait for more revocations: it is the shard's first, or the server is starting, or its time for
@@ -289,8 +267,14 @@ func (pub *Publisher) openNextShard(ctx context.Context, is *ca.Issuer) error {
 	if !full {
 		return nil
 	}
-	if left, err := pub.leavesShardsToOlderNodes(ctx); left {
+
+	// An older node opens the shard instead, because it first gives shard 0 its scope.
+	mixed, err := pub.olderNodesRun(ctx)
+	if err != nil {
 		return err
+	}
+	if mixed {
+		return nil
 	}
 
 	first, err := pub.cfg.Storage.CRLs.CRL(ctx, ca.CRLKey{Issuer: is.SPKI()}, false)
@@ -354,6 +338,11 @@ func (pub *Publisher) makeCRLAt(ctx context.Context, is *ca.Issuer, r ca.CRLReco
 		return fmt.Errorf("reading revocations: %w", err)
 	}
 
+	points, err := pub.scopeOf(ctx, is, r.Shard)
+	if err != nil {
+		return err
+	}
+
 	turn, number, err := pub.nextNumber(ctx, is)
 	if err != nil {
 		return err
@@ -361,13 +350,14 @@ func (pub *Publisher) makeCRLAt(ctx context.Context, is *ca.Issuer, r ca.CRLReco
 	defer pub.stateOf(is).numbers.endTurn(turn)
 
 	plan := crlPlan{
-		revoked: revoked,
-		made:    later(wholeSecond(pub.cfg.Now()), this),
-		scope:   audit.CRLScope{Number: number, ThisUpdate: this, Covers: covers, Shard: r.Shard},
-		next:    this.Add(time.Duration(set.Validity)),
-		turn:    turn,
-		delta:   set.Delta,
+		points: points,
+		made:   later(wholeSecond(pub.cfg.Now()), this),
+		scope:  audit.CRLScope{Number: number, ThisUpdate: this, Covers: covers, Shard: r.Shard},
+		next:   this.Add(time.Duration(set.Validity)),
+		turn:   turn,
+		delta:  set.Delta,
 	}
+	plan.revoked = plan.withinScope(revoked)
 	if plan.renew, err = pub.renewalTime(ctx, is, plan); err != nil {
 		return err
 	}
@@ -451,7 +441,7 @@ func (pub *Publisher) makeDelta(ctx context.Context, is *ca.Issuer, plan crlPlan
 		revokedNow[string(r.Serial)] = true
 	}
 
-	changed = slices.DeleteFunc(changed, func(r ca.RevokedSerial) bool { return revokedNow[string(r.Serial)] })
+	changed = slices.DeleteFunc(plan.withinScope(changed), func(r ca.RevokedSerial) bool { return revokedNow[string(r.Serial)] })
 	for i := range changed {
 		changed[i].At = plan.scope.ThisUpdate
 	}
@@ -488,6 +478,7 @@ type crlPlan struct {
 	made    time.Time // when it is really made, as opposed to the backdated thisUpdate in scope
 	next    time.Time // nextUpdate
 	renew   time.Time // when the next CRL is due; for a delta CRL, when its base is replaced
+	points  []string  // the distribution points of its scope
 	revoked []ca.RevokedSerial
 	turn    uint64 // a complete CRL's place in the queue for recording intents, see [crlNumbers]
 	delta   bool   // the shard has a delta CRL
@@ -523,9 +514,9 @@ func (pub *Publisher) crlTemplate(ctx context.Context, is *ca.Issuer, plan crlPl
 		errs = append(errs, err)
 	}
 
-	// The CRL of shard 0 names no scope. It is valid for every certificate of the issuer, whichever URL that names (RFC 5280 §6.3.3).
-	if plan.scope.Shard > 0 {
-		add(scopeExtension(pub.cfg.CRLURL(is.Name(), plan.scope.Shard, false)))
+	// A CRL without a scope is valid for every certificate of the issuer, whichever URL that names (RFC 5280 §6.3.3).
+	if len(plan.points) > 0 {
+		add(scopeExtension(plan.points...))
 	}
 
 	if plan.scope.Base != nil {

@@ -17,18 +17,21 @@ type pointName struct {
 	FullName []asn1.RawValue `asn1:"optional,tag:0"`
 }
 
-func pointNameOf(url string) pointName {
-	return pointName{FullName: []asn1.RawValue{{Class: asn1.ClassContextSpecific, Tag: 6, Bytes: []byte(url)}}}
+func pointNameOf(urls ...string) (p pointName) {
+	for _, url := range urls {
+		p.FullName = append(p.FullName, asn1.RawValue{Class: asn1.ClassContextSpecific, Tag: 6, Bytes: []byte(url)})
+	}
+	return p
 }
 
 // scopeExtension returns the issuingDistributionPoint, which says which distribution point a CRL belongs to. Clients check it
 // against the certificate's, so one shard's CRL cannot be substituted for another's. It is critical, so that a client which does
 // not understand it rejects the CRL.
-func scopeExtension(url string) (pkix.Extension, error) {
+func scopeExtension(urls ...string) (pkix.Extension, error) {
 	type issuingDistributionPoint struct {
 		Point pointName `asn1:"optional,tag:0"`
 	}
-	v, err := asn1.Marshal(issuingDistributionPoint{pointNameOf(url)})
+	v, err := asn1.Marshal(issuingDistributionPoint{pointNameOf(urls...)})
 	return pkix.Extension{Id: oidDistribution, Critical: true, Value: v}, err
 }
 

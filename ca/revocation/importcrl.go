@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"chancery/admin"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certpath"
@@ -59,6 +60,10 @@ func (rev *Revoker) ImportCRL(ctx context.Context, r CRLRequest) (res CRLResult,
 	// The CRL of the whole issuer does not say which shard a serial is in.
 	shard, named := audit.ShardOfCRL(l)
 	if !named && is.OpenShard() > 0 {
+		// A node of the previous release would list such a serial nowhere.
+		if err := admin.CheckOneVersion(ctx, rev.cfg.Nodes); err != nil {
+			return res, err
+		}
 		shard = audit.AnyShard
 	}
 	by := ForeignSource{

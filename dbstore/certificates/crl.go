@@ -302,7 +302,7 @@ func (s *Reader) Revocations(
 	err = s.db.Protected().Read(ctx, func(rows *dbstore.DB, ledgerSize uint64) error {
 		covers = ledgerSize
 		revoked, err = revokedSerials(ctx, rows.Each,
-			"SELECT serial, reason, revoked_at, compromised_at, leaf FROM revocation r WHERE "+onCRL(shard)+
+			"SELECT serial, reason, revoked_at, compromised_at, leaf, shard FROM revocation r WHERE "+onCRL(shard)+
 				" AND "+stillListed+" ORDER BY leaf",
 			issuer[:], at.Unix(), at.Unix(), at.Unix())
 		return err
@@ -313,7 +313,7 @@ func (s *Reader) Revocations(
 // Released implements [ca.CRLRows].
 func (s *Reader) Released(ctx context.Context, issuer [32]byte, shard, from, to uint64) ([]ca.RevokedSerial, error) {
 	return revokedSerials(ctx, s.db.Protected().Each,
-		"SELECT serial, 8, 0, 0, leaf FROM hold_released r WHERE "+onCRL(shard)+" AND leaf >= ? AND leaf < ? ORDER BY leaf",
+		"SELECT serial, 8, 0, 0, leaf, shard FROM hold_released r WHERE "+onCRL(shard)+" AND leaf >= ? AND leaf < ? ORDER BY leaf",
 		issuer[:], int64(from), int64(min(to, math.MaxInt64)))
 }
 
@@ -321,7 +321,7 @@ func revokedSerials(ctx context.Context, each cache.Each, query string, args ...
 	err = each(ctx, func(rows *sql.Rows) error {
 		var r ca.RevokedSerial
 		var at, since int64
-		if err := rows.Scan(&r.Serial, &r.Reason, &at, &since, &r.Leaf); err != nil {
+		if err := rows.Scan(&r.Serial, &r.Reason, &at, &since, &r.Leaf, &r.Shard); err != nil {
 			return err
 		}
 		r.Since = timeOf(since)

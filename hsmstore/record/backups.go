@@ -1,6 +1,10 @@
 package record
 
-import "chancery/hsmstore/protocol"
+import (
+	"strings"
+
+	"chancery/hsmstore/protocol"
+)
 
 // RecipientRecord is what the database knows about a backup recipient: a token outside the cluster that keys are wrapped to.
 type RecipientRecord struct {
@@ -12,7 +16,12 @@ type RecipientRecord struct {
 }
 
 // LedgersOwn is why no backup holds a probe or checkpoint key. Manifests contain this text.
-const LedgersOwn = "it belongs to this audit log; a new one gets its own"
+const LedgersOwn = "it belongs to this audit log; " + getsItsOwn
+
+// IsLedgersOwn reports whether a manifest of any release gives [LedgersOwn] as a reason. They share only its ending.
+func IsLedgersOwn(reason string) bool { return strings.HasSuffix(reason, getsItsOwn) }
+
+const getsItsOwn = "a new one gets its own"
 
 // BackupRecord is one key, wrapped to one recipient.
 type BackupRecord struct {

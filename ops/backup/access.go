@@ -229,7 +229,7 @@ func (m *Manifest) Lacks() []string {
 	}
 	out = append(out, m.featuresLack()...)
 	for _, name := range slices.Sorted(maps.Keys(m.LeftOut)) {
-		if why := m.LeftOut[name]; why != record.LedgersOwn {
+		if why := m.LeftOut[name]; !record.IsLedgersOwn(why) {
 			out = append(out, audit.Text("key "+name+": "+why, 200))
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"math/big"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"chancery/cmd/features"
 	"chancery/hsmstore"
 	"chancery/hsmstore/hsmapi"
+	"chancery/hsmstore/record"
 	"chancery/internal/exit"
 	"chancery/test/kit/expect"
 )
@@ -176,4 +178,15 @@ func must[T any](v T, err error) T {
 		panic(err)
 	}
 	return v
+}
+
+func TestKeysOfTheOldAuditLogAreNoLoss(t *testing.T) {
+	m := Manifest{LeftOut: map[string]string{
+		"checkpoint-alpha": "it belongs to this ledger; a new one gets its own", // as releases up to 0.5.0 store it
+		"probe-alpha":      record.LedgersOwn,
+		"release":          "it was adopted: its maker has it",
+	}}
+
+	keys := slices.DeleteFunc(m.Lacks(), func(line string) bool { return !strings.HasPrefix(line, "key ") })
+	expect.Equal(t, "the keys that a restore lacks", keys, []string{"key release: it was adopted: its maker has it"})
 }
