@@ -14,7 +14,7 @@ import (
 )
 
 func TestShardZeroKeepsItsScopeBesideAnOlderNode(t *testing.T) {
-	h := home(t)
+	h := &fixture{catest.New(t)}
 	old := h.parted(t, ca.CRLSettings{ShardSize: 1})
 	first := h.Issue(t, old, csrtest.Good())
 

@@ -18,8 +18,13 @@ func show(out io.Writer, r result) {
 	fmt.Fprintf(out, "operations   %d uses of keys, each recorded before it began: "+
 		"%d completed, %d failed, %d interrupted, %d in progress\n",
 		r.Intents, r.Done, r.Failed, r.Orphans, r.Open)
+	if r.Orphans > 0 {
+		fmt.Fprintln(out, "             an interrupted operation may have signed, as before a crash; "+
+			"nobody got its result, and such a certificate is revoked")
+	}
 	if r.Uses > 0 {
-		fmt.Fprintf(out, "batches      some of these are batches, which together list %d requests\n", r.Uses)
+		fmt.Fprintf(out, "batches      %d requests to encrypt, decrypt or sign were recorded in batches, each of which is one operation\n",
+			r.Uses)
 	}
 	fmt.Fprintf(out, "certificates %d issued and %d revoked, each as the audit log records it\n", r.Certificates, r.Revocations)
 	fmt.Fprintf(out, "CRLs         %d, each with every revocation that it must list\n", r.CRLs)
@@ -32,10 +37,11 @@ func show(out io.Writer, r result) {
 	}
 
 	if hashes := r.Hashes; hashes.Checked+hashes.Stated > 0 {
-		fmt.Fprintf(out, "file hashes  %d checked by somebody besides the requester, %d only stated\n", hashes.Checked, hashes.Stated)
+		fmt.Fprintf(out, "file hashes  of signed files: %d checked by somebody besides the requester, %d only stated by the requester\n",
+			hashes.Checked, hashes.Stated)
 	}
 
-	fmt.Fprintf(out, "checkpoints  %d older signed checkpoints match\n", r.Checkpoints)
+	fmt.Fprintf(out, "checkpoints  %d from earlier times, all signed and consistent with the newest\n", r.Checkpoints)
 	showCosignatures(out, r.Cosigned)
 	for _, f := range r.Files {
 		fmt.Fprintf(out, "recorded     %s by entry %d\n", printable(f.Name), f.Index)

@@ -5,6 +5,7 @@
 package phrase
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -24,9 +25,12 @@ type Phrase struct {
 }
 
 // Term is a code from a fixed set, such as the purpose of a key. The console shows its text with the key Set+Code.
-type Term struct{ Set, Code string }
+type Term struct {
+	Set, Code string
+	English   string // what the command line shows, if that is not the code
+}
 
-func (t Term) String() string { return t.Code }
+func (t Term) String() string { return cmp.Or(t.English, t.Code) }
 
 // Message is finished English from a source that has no phrase, such as a stored text. It is translated only if it is a form without
 // values, word for word.

@@ -69,6 +69,14 @@ func (k Key) Is(purposes ...audit.Purpose) bool {
 	return slices.ContainsFunc(purposes, func(p audit.Purpose) bool { return p.String() == k.Purpose })
 }
 
+// DisplayPurpose returns the word that users see for a purpose, where the audit log has another.
+func DisplayPurpose(purpose string) string {
+	if purpose == audit.PurposeEncryption.String() {
+		return "encryption"
+	}
+	return purpose
+}
+
 // DisplayAlgorithm returns the algorithm that users see for a key with a purpose and a stored algorithm. An encryption key is stored as
 // HMAC-256, but data is encrypted with AES-256-GCM under keys that the HSM derives from it.
 func DisplayAlgorithm(purpose, algorithm string) string {

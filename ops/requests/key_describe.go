@@ -30,7 +30,11 @@ func keyCalled(name, purpose string) phrase.Phrase {
 }
 
 func keyRows(name, purpose string) []request.Row {
-	return []request.Row{request.Fact("Key", name), request.Fact("Purpose", phrase.Term{Set: "purpose.", Code: purpose})}
+	return []request.Row{request.Fact("Key", name), purposeRow(purpose)}
+}
+
+func purposeRow(purpose string) request.Row {
+	return request.Fact("Purpose", phrase.Term{Set: "purpose.", Code: purpose, English: keys.DisplayPurpose(purpose)})
 }
 
 func versionRows(k keys.Key, v keys.Version) []request.Row {

@@ -44,7 +44,7 @@ func describeGeneration(p admin.KeyParameters) request.Description {
 
 	d.Heading = phrase.Of("Key to create")
 	d.Rows = []request.Row{
-		request.Fact("Purpose", phrase.Term{Set: "purpose.", Code: p.Purpose}),
+		purposeRow(p.Purpose),
 		request.Fact("Algorithm", keys.DisplayAlgorithm(p.Purpose, p.Algorithm)),
 		request.Fact("Subject", p.Subject.String()),
 	}

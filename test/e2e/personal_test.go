@@ -169,7 +169,7 @@ func erasing(t *testing.T, s *site.Site) {
 			t.Errorf("audit why of ACME's lacks %q:\n%s", want, acmes)
 		}
 	}
-	intent := regexp.MustCompile(`(?m)^intent +entry (\d+)`).FindStringSubmatch(account)[1]
+	intent := regexp.MustCompile(`(?m)^begun +entry (\d+)`).FindStringSubmatch(account)[1]
 	if out := cmd("audit", "open", "--entry", intent); !strings.Contains(out, jane) || !strings.Contains(out, "127.0.0.1") {
 		t.Errorf("audit open must show the name and the address:\n%s", out)
 	}
@@ -213,7 +213,7 @@ func erasing(t *testing.T, s *site.Site) {
 		!strings.Contains(out, "either entry") {
 		t.Errorf("a value of nothing: %d %s", code, out)
 	}
-	junes := regexp.MustCompile(`(?m)^intent +entry (\d+)`).FindStringSubmatch(acmes)[1]
+	junes := regexp.MustCompile(`(?m)^begun +entry (\d+)`).FindStringSubmatch(acmes)[1]
 	erased := program.Must(t, nil, program.Chancery, "audit", "erase", "--dir", s.Dir, "--entry", junes,
 		"--reason", "asked for by the subject")
 	expect.Contains(t, "audit erase --entry: output", erased, "2 personal values erased")

@@ -161,7 +161,7 @@ func TestWhyExplainsEachKind(whole *testing.T) {
 		d.Approve(id)
 		d.Command(0, "sign", path, "--key", "firmware", "--request", strings.TrimSpace(request))
 
-		_, grant, _ := strings.Cut(d.why(0, path, `"approval":true`), "\ngrant ")
+		_, grant, _ := strings.Cut(d.why(0, path, `"approval":true`), "\napproval ")
 		expect.Contains(t, "the grant", grant, "officer-2 by entry")
 	})
 

@@ -159,7 +159,7 @@ func TestCAWithOneUserMovesOver(whole *testing.T) {
 		p.Start()
 		expect.Equal(t, "the request after a restart", serversRequest(p), first)
 
-		p.Says(0, "signing limit profile tls-server: certificates for up to 90d", "approve", "show", first)
+		p.Says(0, "signing limit  profile tls-server: certificates for up to 90d", "approve", "show", first)
 		expect.Equal(t, "the first ceilings", p.Approve(first).State, "done")
 	})
 

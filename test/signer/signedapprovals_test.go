@@ -59,7 +59,7 @@ func TestHonestServerCertifiesUnderSignedApprovals(whole *testing.T) {
 
 	t.Step("a root, and a CA below it with a key in another HSM", func() {
 		_, shown := decide(p, ceremonyOf(p, `root: {name: second, subject: {CN: Second}, members: [alpha]}`)...)
-		expect.Contains(t, "the request", shown, "signed approval issuer second: one certificate for the signer's key of CA second")
+		expect.Contains(t, "the request", shown, "signed approval  issuer second: one certificate for the signer's key of CA second")
 
 		step := `intermediate: {name: lab, issuer: second, subject: {CN: Lab}, members: [beta], permit: ["dns:lab.example"]}`
 		_, shown = decide(p, ceremonyOf(p, step)...)

@@ -84,11 +84,12 @@ func flagError(c *cobra.Command, err error) error {
 // suggest names what is nearest to a word. names leads from each known word to how it is shown.
 func suggest(word string, names map[string]string) string {
 	word = strings.ToLower(word)
-	best := min(2, len(word)/3+1)
+	best := min(2, (len(word)+1)/3)
 	nearest := map[string]bool{}
 	for name, shown := range names {
 		d := spelling.Distance(word, name)
-		if len(word) >= 3 && strings.HasPrefix(name, word) {
+		isPart := strings.HasPrefix(name, word) || strings.HasSuffix(name, "-"+word)
+		if len(word) >= 3 && isPart {
 			d = min(d, 1)
 		}
 		if d < best {

@@ -37,8 +37,9 @@ func (c *SigningConfig) CheckNoWorkloads() error {
 	if len(c.Workloads) == 0 {
 		return nil
 	}
-	return exit.Errorf(exit.Config, "config: signing.workloads is not supported, because it bypasses the officers; "+
-		"remove it, and give each job a login with chancery connect NAME --for github or --for gitlab; see docs/tutorials/signing-in-ci.md")
+	return exit.Errorf(exit.Config, "config: signing.workloads is not supported, because it bypasses the officers. Give each job a login "+
+		"(chancery connect NAME --for github or --for gitlab), name that login in the signing policies, and then remove the setting; "+
+		"see CHANGELOG.md")
 }
 
 func (c *SigningConfig) check() error {

@@ -38,7 +38,7 @@ func CheckSettings(cfg *config.Config) error {
 	if err := errors.Join(faults...); err != nil {
 		return exit.Errorf(exit.Config, "config: %w", err)
 	}
-	return nil
+	return cfg.Signing.CheckNoWorkloads()
 }
 
 func checkServices(cfg *config.Config, isDev bool) error {
@@ -56,10 +56,7 @@ func checkServices(cfg *config.Config, isDev bool) error {
 	if err := errors.Join(n.acmeNames().Check(), badValidation, badDestination, badEnrol, badLedger, badSigning); err != nil {
 		return err
 	}
-	if err := cfg.CheckOIDC(network, isDev); err != nil {
-		return err
-	}
-	return cfg.Signing.CheckNoWorkloads()
+	return cfg.CheckOIDC(network, isDev)
 }
 
 // CheckMachine finds what the settings name, and this machine lacks or has in an unusable state. It may switch to the server's user.

@@ -113,7 +113,8 @@ func (s *Site) Asked(args ...string) (id string) {
 
 // LastObject cuts the JSON object out of what a command printed to both outputs.
 func LastObject(out string) string {
-	i, j := strings.Index(out, "{"), strings.LastIndex(out, "}")
+	i := max(strings.Index(out, "{"), strings.LastIndex("\n"+out, "\n{"))
+	j := strings.LastIndex(out, "}")
 	if i < 0 || j < i {
 		return out
 	}

@@ -452,11 +452,11 @@ func (a *Proposal) print(w io.Writer, p quorum.Proposal) error {
 	if a.Obsolete != "" {
 		plaintext.Printf(&b, "warning    %s", plaintext.Verbatim(a.waitNote()))
 	} else if a.WaitsFor != "" {
-		plaintext.Printf(&b, "blocked by %s\n", withID(a.WaitsFor, a.ID))
+		plaintext.Printf(&b, "blocked by  %s\n", withID(a.WaitsFor, a.ID))
 	}
 
 	if a.Grant != "" {
-		plaintext.Printf(&b, "grant      %s\n", a.Grant)
+		plaintext.Printf(&b, "approval   %s\n", a.Grant)
 	}
 	if len(a.Result) > 0 {
 		plaintext.Printf(&b, "result     %s\n", string(a.Result))

@@ -118,5 +118,5 @@ func printWarningRows(w io.Writer, rows []request.Row) {
 }
 
 func printLine(w io.Writer, label, text string) {
-	plaintext.Printf(w, "%-10s %s\n", label, text)
+	plaintext.Printf(w, "%-9s  %s\n", label, text)
 }

@@ -91,13 +91,18 @@ func showVerified(w io.Writer, rep integrity.NodeReport) {
 
 	line("operations", "%d uses of keys, each recorded before it began: %d completed, %d failed, %d interrupted, %d in progress",
 		rep.Intents, rep.Done, rep.Failed, rep.Orphans, rep.Open)
+	if rep.Orphans > 0 {
+		line("", "an interrupted operation may have signed, as before a crash; "+
+			"nobody got its result, and such a certificate is revoked")
+	}
 	if rep.Uses > 0 {
-		line("batches", "some of these are batches, which together list %d requests", rep.Uses)
+		line("batches", "%d requests to encrypt, decrypt or sign were recorded in batches, each of which is one operation", rep.Uses)
 	}
 	line("certificates", "%d issued and %d revoked, each as the audit log records it", rep.Certificates, rep.Revocations)
 	line("approvals", "%d approved requests, each with enough valid signatures of officers", rep.Grants)
 	if hashes := rep.Hashes; hashes.Checked+hashes.Stated > 0 {
-		line("file hashes", "%d checked by somebody besides the requester, %d only stated", hashes.Checked, hashes.Stated)
+		line("file hashes", "of signed files: %d checked by somebody besides the requester, %d only stated by the requester",
+			hashes.Checked, hashes.Stated)
 	}
 
 	line("privacy", "%d personal values, such as client addresses, are unchanged; %d were erased", rep.Opened, rep.Erased)

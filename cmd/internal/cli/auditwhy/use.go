@@ -182,7 +182,7 @@ func attemptsOf(done audit.Leaf) map[string]uint64 {
 
 func (k keyUse) rows(t *table) {
 	if k.Grant != "" {
-		t.row("grant", "%s: %s", k.Grant, strings.Join(k.Approvals, "; "))
+		t.row("approval", "%s: %s", k.Grant, strings.Join(k.Approvals, "; "))
 	}
 
 	t.row("key", "%s, SPKI SHA-256 %s", k.Key, k.KeySPKI)
@@ -192,9 +192,9 @@ func (k keyUse) rows(t *table) {
 	t.row("program", "%s on node %s", k.Build, k.Node)
 
 	if k.Position == nil {
-		t.row("intent", "entry %d, %s", k.Intent, k.Intended)
+		t.row("begun", "entry %d, %s", k.Intent, k.Intended)
 	} else {
-		t.row("intent", "entry %d, use %d, %s", k.Intent, *k.Position, k.Intended)
+		t.row("begun", "entry %d, use %d, %s", k.Intent, *k.Position, k.Intended)
 	}
 	t.row("done", "entry %d, %s, leaf hash %s", k.Done, k.Recorded, k.Leaf)
 	if k.Revoked != "" {

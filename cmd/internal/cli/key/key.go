@@ -228,7 +228,7 @@ var states = cmdline.States{string(hsmstore.KeyUnproved): "not yet verified", "n
 
 var keyTable = cmdline.Table[hsmapi.Key]{
 	cmdline.ID("NAME", func(k hsmapi.Key) string { return k.Name }),
-	cmdline.Text("PURPOSE", func(k hsmapi.Key) string { return cmp.Or(purposeWords[k.Purpose], k.Purpose) }),
+	cmdline.Text("PURPOSE", func(k hsmapi.Key) string { return keys.DisplayPurpose(k.Purpose) }),
 	cmdline.Text("ALGORITHM", func(k hsmapi.Key) string { return k.Algorithm }),
 	cmdline.State(states, shownState),
 	cmdline.Number("VERSION", func(k hsmapi.Key) int { return max(1, k.Of.Version) }),
@@ -244,9 +244,6 @@ func shownState(k hsmapi.Key) string {
 	}
 	return cmp.Or(k.Of.State, string(k.State))
 }
-
-// purposeWords are the words that users see where the audit log has a different word.
-var purposeWords = map[string]string{audit.PurposeEncryption.String(): encryption}
 
 const encryption = "encryption"
 
@@ -340,7 +337,7 @@ func printIdentity(w io.Writer, t target, k hsmapi.Key) {
 		line("version", fmt.Sprintf("%d; current is %d, and chancery key versions %s lists all", t.version.Number, t.key.Current, name))
 	}
 
-	line("purpose", cmp.Or(purposeWords[k.Purpose], k.Purpose))
+	line("purpose", keys.DisplayPurpose(k.Purpose))
 	line("algorithm", k.Algorithm)
 	if k.Purpose == audit.PurposeEncryption.String() {
 		line("encrypts with", "AES-256-GCM, under keys that the HSM derives from this one")
@@ -508,7 +505,7 @@ func purposes() feature.Purposes { return keys.Purposes(features.All()) }
 
 func purposeNames() (out []string) {
 	for _, name := range purposes().Listed() {
-		out = append(out, cmp.Or(purposeWords[name], name))
+		out = append(out, keys.DisplayPurpose(name))
 	}
 	return out
 }

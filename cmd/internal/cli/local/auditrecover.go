@@ -24,7 +24,7 @@ func auditLogOnlyCommand() *cobra.Command {
 		Short: "Continue from a database that lost its newest entries, without using the HSMs",
 		Example: "  chancery recover audit-log-only --request recovery.json --reason \"database restored from last night\"\n" +
 			"  chancery recover audit-log-only --warrant recovery.json",
-		Long: "The server refuses to start on a database that is behind the intent journal and anchors. Restore a newer copy if you\n" +
+		Long: "The server refuses to start on a database that is older than its own journals. Restore a newer copy if you\n" +
 			"have one. If not, the officers can decide to continue from the older database; that decision is recorded in the audit\n" +
 			"log permanently. With the servers stopped, --request FILE shows what can and cannot be restored from the journal, and\n" +
 			"writes the request. A quorum of officers signs it with chancery approve sign --file FILE --officer NAME --officer-key\n" +
@@ -55,7 +55,7 @@ func auditLogOnlyCommand() *cobra.Command {
 
 	at.flags(c)
 	c.Flags().StringVar(&reason, "reason", "", "what happened; the officers sign it and it is recorded in the audit log")
-	c.Flags().StringArrayVar(&journals, "journal", nil, "intent journal of another node, with its FILE.decisions beside it; repeatable")
+	c.Flags().StringArrayVar(&journals, "journal", nil, "journal of another node, with its FILE.decisions beside it; repeatable")
 	c.Flags().BoolVar(&oldCopy, "old-copy", false, "the database and the journals are both from a backup, so the loss cannot be detected")
 	r.flags(c)
 	return command.NeedsNone(c, "works on a database that no server uses, with a signed approval")

@@ -98,7 +98,7 @@ counted between the two is compared. Signatures in flight when a counter was rea
 
 	at.flags(c)
 	c.Flags().StringArrayVar(&files, "counts", nil, "`FILE` of counts; give it twice for an earlier and a later one")
-	c.Flags().StringArrayVar(&others, "journal", nil, "journal of a worker of another node (hsm-MEMBER.journal); repeatable")
+	c.Flags().StringArrayVar(&others, "journal", nil, "journal of a worker of another node (hsm-NAME.journal); repeatable")
 	c.Flags().BoolVar(&allowGaps, "allow-gaps", false, "succeed although some keys could not be compared")
 	cmdline.Duration(c.Flags(), &skew, "skew", 5*time.Second, "how far the HSM's clock may be off")
 	return command.NeedsNone(c, "reads an HSM's log and the database")

@@ -165,7 +165,7 @@ var certificateTable = cmdline.Table[sshapi.Certificate]{
 	cmdline.ID("SERIAL", func(c sshapi.Certificate) string { return c.Serial }),
 	cmdline.Text("TYPE", func(c sshapi.Certificate) string { return c.Type }),
 	cmdline.Text("PRINCIPALS", func(c sshapi.Certificate) string { return strings.Join(c.Principals, ", ") }),
-	cmdline.State(nil, func(c sshapi.Certificate) string { return c.State }),
+	cmdline.State(states, func(c sshapi.Certificate) string { return c.State }),
 	cmdline.Time("EXPIRES", "", func(c sshapi.Certificate) time.Time { return c.NotAfter }),
 	cmdline.Text("REQUESTER", func(c sshapi.Certificate) string { return cmdline.Requester(c.Requester) }),
 	cmdline.Text("ROLE", func(c sshapi.Certificate) string { return c.CA + "/" + c.Role }),
@@ -202,7 +202,7 @@ func showCommand() *cobra.Command {
 
 func printCertificate(w io.Writer, one sshapi.Certificate) {
 	client.Row(w, "serial", one.Serial)
-	cmdline.States{}.PrintRow(w, one.State)
+	states.PrintRow(w, one.State)
 	client.Row(w, "type", one.Type)
 	client.Row(w, "principals", strings.Join(one.Principals, ", "))
 	client.Row(w, "key ID", one.KeyID)
@@ -215,3 +215,5 @@ func printCertificate(w io.Writer, one sshapi.Certificate) {
 	client.Row(w, "critical options", strings.Join(one.CriticalOptions, ", "))
 	client.Row(w, "audit log", fmt.Sprintf("entry %d", one.Entry))
 }
+
+var states = cmdline.States{"good": "valid"}

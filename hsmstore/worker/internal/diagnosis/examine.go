@@ -740,7 +740,7 @@ func (e *examiner) checkKey(k protocol.NamedKey) {
 			strings.Join(weak, ", "))
 		return
 	}
-	e.ok("%s for %s, public key and attributes as enrolled", alg.Name, k.Purpose)
+	e.ok("%s, public key and attributes as enrolled", alg.Name)
 }
 
 // listOurKeys lists the keys with our labels.
