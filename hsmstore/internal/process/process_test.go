@@ -2,6 +2,7 @@ package process
 
 import (
 	"fmt"
+	"io/fs"
 	"strings"
 	"testing"
 
@@ -48,10 +49,19 @@ func TestLastLinesKeepTheLast(t *testing.T) {
 	for output, want := range map[string]string{
 		"a\nb\nc\nd\n":                          "b | c | d",
 		chatter + "\n" + chatter + "\ndenied\n": chatter + " | denied",
+		chatter + "\n" + chatter[:197]:          chatter + " | " + chatter[:197],
 		"a\n" + chatter + chatter:               strings.Repeat("x", maxLastLines),
 	} {
 		var tail Tail
 		fmt.Fprint(&tail, output)
 		expect.Equal(t, "LastLines(3)", tail.LastLines(3), want)
 	}
+}
+
+func TestUnreadableFileChangesNoSetting(t *testing.T) {
+	started := Launcher{
+		HSM:    hsmconfig.HSM{Replacement: "2"},
+		Reread: func(string) (hsmconfig.HSM, error) { return hsmconfig.HSM{}, fs.ErrNotExist },
+	}
+	expect.Equal(t, "the replacement", started.Current().Replacement, "2")
 }

@@ -83,3 +83,39 @@ func FuzzSettings(f *testing.F) {
 		}
 	})
 }
+
+func TestEachWrongSettingIsNamed(t *testing.T) {
+	folder := t.TempDir()
+	check(t, os.Chmod(folder, 0o700))
+	good := strings.Replace(someSettings, "hsm:\n", "hsm:\n  signer_folder: "+folder+"\n", 1)
+
+	for _, c := range []struct{ old, new, reason string }{
+		{"", "", ""},
+		{"hsm:", "hsm: [", "chancery.yaml: "},
+		{"after: 1d", "after: soon", "archive.after: "},
+		{folder, folder + "/missing", "hsm.signer_folder: "},
+		{"token: ca-far", "token: ca-far, profile: " + folder + "/missing", "HSM far: profile: stat"},
+		{"token: ca-far", "token: ca-far, role: other", `HSM far: role "other" is unknown`},
+	} {
+		s, err := load(t, strings.Replace(good, c.old, c.new, 1))
+		if err == nil {
+			err = s.Check()
+		}
+		expect.Outcome(t, c.new, err, c.reason)
+		if err != nil {
+			expect.Lacks(t, c.new, err.Error(), "has no hsm.signer")
+		}
+	}
+}
+
+func TestConfigurationMustBeAProtectedFile(t *testing.T) {
+	s, err := load(t, someSettings)
+	check(t, err)
+
+	_, err = Load(filepath.Dir(s.file))
+	expect.Error(t, "Load of a folder", err, "is a directory")
+
+	check(t, os.Chmod(s.file, 0o666))
+	_, err = Load(s.file)
+	expect.Error(t, "Load of a file that anyone can write", err, "can be written by others")
+}
