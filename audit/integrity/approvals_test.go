@@ -153,6 +153,8 @@ func TestInvalidVotesAreReported(t *testing.T) {
 		"unknown roster":    field("proposal", audit.ProposalUserList, otherHash, "names officers that the database does not"),
 		"early vote":        field("proposal", audit.ProposalNotBefore, today.Add(61*time.Second), "is not in force"),
 		"late vote":         field("proposal", audit.ProposalExpires, today.Add(-61*time.Second), "is not in force"),
+		"earliest vote":     field("proposal", audit.ProposalNotBefore, today.Add(time.Minute), ""),
+		"latest vote":       field("proposal", audit.ProposalExpires, today.Add(-time.Minute), ""),
 		"no expiry":         field("proposal", audit.ProposalExpires, nil, "is not in force"),
 		"unknown decision":  field("vote", audit.TagDecision, uint8(3), "a vote on a proposal that is pending"),
 		"reversed decision": field("vote", audit.TagDecision, uint8(audit.DecisionReject), "no officer signed this"),
@@ -310,6 +312,14 @@ func TestRulesRefuseAnIntentWithAnUnknownGrant(t *testing.T) {
 		intent := l.leaf("", audit.KindIntent, audit.OpCertificate, tags{audit.TagGrant: grant})
 		expect.Outcome(t, "Admit", rules.Admit(1, intent), reason)
 	}
+}
+
+func TestRulesRefuseAnEventWithoutAGrant(t *testing.T) {
+	l := newLog(t)
+	l.begin()
+	rules := NewRules(must(audit.DecodeLeaf(l.leaves[0].Bytes)))
+
+	expect.Error(t, "Admit", rules.Admit(1, l.leaf("", audit.KindEvent, audit.OpPolicy, nil)), "without a grant")
 }
 
 func TestEndedGrantDoesNotChangeTheUserList(t *testing.T) {

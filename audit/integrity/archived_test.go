@@ -85,9 +85,14 @@ func TestChangedRowsOfArchivedEntriesAreReported(t *testing.T) {
 				l.deleted[index] = true
 			}
 		}),
-		"column":         then("column names", func(l *testLog) { l.certificates[1].Odd = "names" }),
-		"certificate":    then("not those of the archived", func(l *testLog) { l.certificates[1].Hash = otherHash }),
-		"CA certificate": then("the stored certificate 01", func(l *testLog) { l.certificates[0].Hash = otherHash }),
+		"column":           then("column names", func(l *testLog) { l.certificates[1].Odd = "names" }),
+		"certificate":      then("not those of the archived", func(l *testLog) { l.certificates[1].Hash = otherHash }),
+		"CA certificate":   then("the stored certificate 01", func(l *testLog) { l.certificates[0].Hash = otherHash }),
+		"duplicate":        then("two rows", func(l *testLog) { l.certificates = slices.Repeat(l.certificates, 2) }),
+		"revocation added": then("which no entry does", func(l *testLog) { l.revocations = []RevocationRow{{Leaf: 1}} }),
+		"certificate added": then("names it as its done leaf", func(l *testLog) {
+			l.certificates = append(l.certificates, Artefact{Done: 1, Serial: []byte{1}})
+		}),
 		"serial deleted": then("it could be reused", func(l *testLog) { l.serials = nil }),
 	})
 }
@@ -104,13 +109,19 @@ func TestChangedArchiveFilesAreReported(t *testing.T) {
 	})
 }
 
+// leftover is an archived entry whose row is not deleted yet.
+const leftover = 300
+
+func unclearedSegment(l *testLog) {
+	archivedLog(l)
+	l.segments[1].Cleared = false
+	l.deleted[leftover] = false
+}
+
 func TestSweeperChecksArchivedEntriesWithoutTheirFiles(t *testing.T) {
-	const leftover = 300
 	scenario := func(l *testLog) {
-		archivedLog(l)
+		unclearedSegment(l)
 		l.contents = nil
-		l.segments[1].Cleared = false
-		l.deleted[leftover] = false
 	}
 
 	checkTampering(t, bySweeper, scenario, map[string]tampering{
@@ -164,6 +175,44 @@ func TestSummarizeRefusesInconsistentContents(t *testing.T) {
 		"no certificate":  then("that it records is missing", func(l *testLog) { l.contents[0].Certificates = nil }),
 		"other hash":      field("leaf done", audit.TagArtefact, otherHash, "is not what is stored for it"),
 		"other intent":    then("is not what is stored for it", func(l *testLog) { l.contents[0].Certificates[0].Intent-- }),
+		"closes itself":   then("not an open intent", func(l *testLog) { l.contents[0].Leaves[1] = l.leaves[2].Bytes }),
+		"duplicate":       then("two rows", func(l *testLog) { l.contents[0].Certificates = slices.Repeat(l.contents[0].Certificates, 2) }),
 		"other content":   field("leaf", audit.TagTBSHash, otherHash, "not the one that was recorded"),
 	})
+}
+
+func TestWhatIsLeftListsTheSegmentsThatCannotBeRead(t *testing.T) {
+	for name, c := range map[string]struct {
+		lost []uint64
+		want []Unread
+	}{
+		"none":       {},
+		"the first":  {[]uint64{0}, []Unread{{0, 256}}},
+		"the second": {[]uint64{256}, []Unread{{256, 512}}},
+		"both":       {[]uint64{0, 256}, []Unread{{0, 512}}},
+	} {
+		l := newLog(t)
+		l.begin()
+		first := l.fillSegment()
+		l.checkpoint(l.head)
+		l.announce(first)
+		l.announce(l.fillSegment())
+		for _, from := range c.lost {
+			delete(l.contents, from)
+		}
+
+		_, unread, err := WhatIsLeft(t.Context(), l.source(), nil)
+		expect.Outcome(t, "WhatIsLeft without "+name, err, "")
+		expect.Equal(t, "the unread entries without "+name, unread, c.want)
+		expect.Equal(t, "whether Ledger fails without "+name, archive.IsLost(verifyOffline(l)), c.lost != nil)
+
+		l.checkpoint(audit.Head{Size: l.head.Size})
+		_, _, err = WhatIsLeft(t.Context(), l.source(), nil)
+		expect.Error(t, "a later false checkpoint without "+name, err, "do not hash to the checkpoint")
+	}
+}
+
+func TestCertificatesMayLeaveOnlyAfterTheirLastDay(t *testing.T) {
+	days := []archive.Expiring{{Day: archive.Day(yesterday)}, {Day: archive.Day(today)}, {Day: archive.Day(tomorrow)}}
+	expect.Equal(t, "the days that must be in the database", unexpired(days, today), days[1:])
 }

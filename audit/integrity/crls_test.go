@@ -1,6 +1,7 @@
 package integrity
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/x509"
@@ -11,6 +12,8 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/test/kit/expect"
+	"chancery/test/kit/inject"
 )
 
 func crlOf(serials ...int64) []byte { return crlWith(nil, serials...) }
@@ -56,9 +59,15 @@ func TestCRLsThatGoBackAreReported(t *testing.T) {
 	}
 
 	checkTampering(t, byBoth, publishedCRL, map[string]tampering{
-		"same number":       field("CRL", audit.TagCRLNumber, 1, "goes back before CRL 1"),
-		"same date":         field("CRL", audit.TagThisUpdate, yesterday, "goes back before CRL 1"),
-		"covers less":       field("CRL", audit.TagCovers, 1, "goes back before CRL 1"),
+		"same number": field("CRL", audit.TagCRLNumber, 1, "goes back before CRL 1"),
+		"same date":   field("CRL", audit.TagThisUpdate, yesterday, "goes back before CRL 1"),
+		"covers less": field("CRL", audit.TagCovers, 1, "goes back before CRL 1"),
+		"covers all": then("", func(l *testLog) {
+			l.intent("", audit.OpCRL, tags{
+				audit.TagIssuer: testIssuer, audit.TagCRLNumber: 3, audit.TagThisUpdate: tomorrow, audit.TagCovers: l.head.Size,
+			})
+			l.crls[0].Begun = tomorrow
+		}),
 		"covers too much":   field("CRL", audit.TagCovers, 4, "covers what does not exist yet"),
 		"delta's number":    field("delta", audit.TagCRLNumber, 3, "is not that of complete CRL 2"),
 		"delta's date":      field("delta", audit.TagThisUpdate, tomorrow, "is not that of complete CRL 2"),
@@ -115,4 +124,45 @@ func TestRecoveryDoesNotUndoAnEarlierCRLDate(t *testing.T) {
 	checkTampering(t, byBoth, scenario, map[string]tampering{
 		"earlier date": field("second", audit.TagThisUpdate, yesterday, "CRL numbers go back"),
 	})
+}
+
+func TestCRLIsJudgedByTheEntriesThatItCovers(t *testing.T) {
+	revoked := func(leaf uint64) database {
+		return database{revocations: []RevocationRow{{Serial: []byte{1}, Leaf: leaf, NotAfter: nextYear}}}
+	}
+	compromised := func(leaf uint64) database {
+		d := revoked(leaf)
+		d.revocations[0].Since = yesterday
+		return d
+	}
+	released := func(leaf uint64) database { return database{releases: []ReleaseRow{{Serial: []byte{1}, Leaf: leaf}}} }
+
+	for name, c := range map[string]struct {
+		rows    database
+		crl     []byte
+		wrong   string
+		missing int
+	}{
+		"revoked before the base":          {revoked(4), crlOf(), "", 0},
+		"revoked by the first entry":       {revoked(5), crlOf(), "covers entry 5 and does not list 01", 0},
+		"revoked by the last entry":        {revoked(9), crlOf(), "covers entry 9 and does not list 01", 0},
+		"revoked afterwards":               {revoked(10), crlOf(), "", 1},
+		"compromise dated by the last one": {compromised(9), crlOf(1), "covers entry 9 and has another date for the compromise of 01", 0},
+		"compromise dated afterwards":      {compromised(10), crlOf(1), "", 1},
+		"released by the last entry":       {released(9), crlOf(1), "lists 01, which is not revoked", 0},
+		"released afterwards":              {released(10), crlOf(1), "", 0},
+	} {
+		r := newRows()
+		list := must(x509.ParseRevocationList(c.crl))
+		var wrong *audit.Violation
+		var missing []RevocationRow
+		err := inject.EachFault(t, name, func() (err error) {
+			wrong, missing, err = r.compareCRL(t.Context(), c.rows.source(), crlKey{}, list, recordedCRL{from: 5, covers: 10})
+			return err
+		})
+
+		expect.Outcome(t, name, err, "")
+		expect.Equal(t, name+": the fault", cmp.Or(wrong, &audit.Violation{}).What, c.wrong)
+		expect.Equal(t, name+": revocations for the next CRL", len(missing), c.missing)
+	}
 }

@@ -2,15 +2,18 @@ package integrity
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"time"
 
 	"chancery/audit"
 	"chancery/audit/archive"
+	"chancery/test/kit/inject"
 )
 
-// database is a [Source] in memory. It has no constraints, so a test can change any row.
+// database is a [Source] in memory. It has no constraints, so a test can change any row. Each read is an [inject.Point].
 type database struct {
 	head        audit.Head
 	leaves      []audit.StoredLeaf
@@ -59,6 +62,9 @@ func (d *database) source() Source {
 }
 
 func eachRow[R any](rows []R, fn func(R) error) error {
+	if err := inject.Point("a query"); err != nil {
+		return err
+	}
 	for _, row := range rows {
 		if err := fn(row); err != nil {
 			return err
@@ -73,20 +79,31 @@ func where[R any](rows []R, matches func(R) bool) []R {
 
 func lastRow[R any](rows []R) (row R, err error) {
 	if len(rows) == 0 {
-		return row, audit.ErrNotFound
+		return row, notFound()
 	}
-	return rows[len(rows)-1], nil
+	return answer(rows[len(rows)-1])
 }
 
+// answer returns the result of a query for one value, unless it is the query's turn to fail.
+func answer[T any](value T) (none T, err error) {
+	if err := inject.Point("a query"); err != nil {
+		return none, err
+	}
+	return value, nil
+}
+
+// notFound is answer for a query that finds nothing.
+func notFound() error { return cmp.Or(inject.Point("a query"), audit.ErrNotFound) }
+
 func (d *database) Snapshot(_ context.Context, fn func(Source) error) error { return fn(d.source()) }
-func (d *database) Head(context.Context) (audit.Head, error)                { return d.head, nil }
-func (d *database) Recoveries(context.Context) ([]uint64, error)            { return d.recoveries, nil }
+func (d *database) Head(context.Context) (audit.Head, error)                { return answer(d.head) }
+func (d *database) Recoveries(context.Context) ([]uint64, error)            { return answer(d.recoveries) }
 func (d *database) UserListRows(context.Context) ([]audit.UserListRow, error) {
-	return d.userLists, nil
+	return answer(d.userLists)
 }
 
 func (d *database) Beyond(context.Context, uint64) (int, string, error) {
-	return d.beyondHead, "ledger_leaf", nil
+	return d.beyondHead, "ledger_leaf", inject.Point("a query")
 }
 
 func (d *database) Leaves(_ context.Context, from, to uint64, fn func(uint64, []byte) error) error {
@@ -100,18 +117,13 @@ func (d *database) StoredLeaves(_ context.Context, from, to uint64, fn func(audi
 func (d *database) Tile(_ context.Context, level int, n uint64) ([]byte, error) {
 	data, ok := d.tiles[[2]uint64{uint64(level), n}]
 	if !ok {
-		return nil, audit.ErrNotFound
+		return nil, notFound()
 	}
-	return data, nil
+	return answer(data)
 }
 
 func (d *database) OpenRows(_ context.Context, fn func(uint64, string) error) error {
-	for index, node := range d.openIntents {
-		if err := fn(index, node); err != nil {
-			return err
-		}
-	}
-	return nil
+	return eachRow(slices.Sorted(maps.Keys(d.openIntents)), func(index uint64) error { return fn(index, d.openIntents[index]) })
 }
 
 func (d *database) Checkpoints(ctx context.Context, fn func(uint64, string, string) error) error {
@@ -136,7 +148,7 @@ func (d *database) Openings(_ context.Context, q audit.OpeningQuery, fn func(aud
 }
 
 func (d *database) IndexedUses(_ context.Context, _ uint64, subjects []int64) (int, error) {
-	return len(subjects) - d.unindexed, nil
+	return answer(len(subjects) - d.unindexed)
 }
 
 func (d *database) Unreserved(ctx context.Context, from, to uint64, fn func(uint64, []byte) error) error {
@@ -165,11 +177,11 @@ func (d *database) ShardRevocations(_ context.Context, _ [32]byte, shard uint64,
 }
 
 func (d *database) ShardEnds(context.Context, [32]byte, uint64) (time.Time, error) {
-	return nextYear, nil
+	return answer(nextYear)
 }
 
 func (d *database) CRLBytes(context.Context, [32]byte, uint64, bool) ([]byte, error) {
-	return d.crl, nil
+	return answer(d.crl)
 }
 
 func (d *database) SegmentAt(_ context.Context, index uint64) (archive.Segment, error) {
@@ -187,7 +199,10 @@ func (d *database) Newest(context.Context) (archive.Segment, error) {
 }
 
 func (d *database) Contents(_ context.Context, r archive.Record) (*archive.Contents, error) {
-	return d.contents[r.From], nil
+	if d.contents[r.From] == nil {
+		return nil, &archive.FileError{Cause: archive.ErrMissing}
+	}
+	return answer(d.contents[r.From])
 }
 
 func (d *database) Artefacts(_ context.Context, from, to uint64, fn func(Artefact) error) error {

@@ -156,14 +156,18 @@ func (l *testLog) granted(name string, op audit.Op, f tags) uint64 {
 }
 
 func (l *testLog) intent(name string, op audit.Op, f tags) uint64 {
-	index := l.append(l.leaf(name, audit.KindIntent, op, f.with(tags{audit.TagNode: "node"})))
+	index := l.append(l.leaf(name, audit.KindIntent, op, tags{audit.TagNode: "node"}.with(f)))
 	l.openIntents[index] = "node"
 	return index
 }
 
 func (l *testLog) done(name string, op audit.Op, intent uint64, f tags) uint64 {
+	return l.close(name, audit.KindDone, op, intent, f)
+}
+
+func (l *testLog) close(name string, kind audit.Kind, op audit.Op, intent uint64, f tags) uint64 {
 	hash := audit.LeafHash(l.leaves[intent].Bytes)
-	leaf := l.leaf(name, audit.KindDone, op, f.with(tags{audit.TagIntentHash: hash[:]}))
+	leaf := l.leaf(name, kind, op, f.with(tags{audit.TagIntentHash: hash[:]}))
 	leaf.Closes = intent
 	delete(l.openIntents, intent)
 	return l.append(leaf)

@@ -59,6 +59,11 @@ func TestUnapprovedReleasesAreReported(t *testing.T) {
 			l.setPolicy(document)
 			l.requestRelease("first", document)
 		}),
+		"policy replaced a minute ago": then("", func(l *testLog) {
+			l.setPolicy("{}")
+			l.now = today.Add(time.Minute)
+			l.requestRelease("second", bobApproves)
+		}),
 		"replaced policy": then("is not in force for the key k", func(l *testLog) {
 			l.setPolicy("{}")
 			l.now = today.Add(61 * time.Second)

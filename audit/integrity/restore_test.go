@@ -90,14 +90,14 @@ func TestRestoreNeedsAPredecessor(t *testing.T) {
 	})
 }
 
-func TestUnapprovedRecoveriesAreReported(t *testing.T) {
-	scenario := func(l *testLog) {
-		l.begin()
-		f := l.signedApproval(l.id, fmt.Sprintf("recover-ledger 1 %x 1 9", [32]byte(l.head.Root())))
-		l.recoveries = []uint64{l.event("recovery", audit.OpRecovery, f.with(tags{audit.TagCommon: 1, audit.TagKnown: 9}))}
-	}
+func recoveredLog(l *testLog) {
+	l.begin()
+	f := l.signedApproval(l.id, fmt.Sprintf("recover-ledger 1 %x 1 9", [32]byte(l.head.Root())))
+	l.recoveries = []uint64{l.event("recovery", audit.OpRecovery, f.with(tags{audit.TagCommon: 1, audit.TagKnown: 9}))}
+}
 
-	checkTampering(t, byBoth, scenario, map[string]tampering{
+func TestUnapprovedRecoveriesAreReported(t *testing.T) {
+	checkTampering(t, byBoth, recoveredLog, map[string]tampering{
 		"larger loss":        field("recovery", audit.TagKnown, 10, "its signed approval is for something else"),
 		"requester approves": field("proposal", audit.ProposalRequester, "officer:bob", "a vote of its signed approval"),
 		"other entry listed": then("entry 0 is listed as a recovery", func(l *testLog) { l.recoveries[0] = 0 }),

@@ -55,16 +55,16 @@ func TestChangedRevocationsAreReported(t *testing.T) {
 	})
 }
 
-func TestOnlyAHoldCanBeReleased(t *testing.T) {
-	scenario := func(l *testLog) {
-		l.begin()
-		l.revoke(reasonHold)
-		index := l.event("", audit.OpRelease, tags{audit.TagIssuer: testIssuer, audit.TagSerial: []byte{1}})
-		l.revocations = nil
-		l.releases = []ReleaseRow{{Issuer: testIssuer, Serial: []byte{1}, Leaf: index}}
-	}
+func releasedHold(l *testLog) {
+	l.begin()
+	l.revoke(reasonHold)
+	index := l.event("", audit.OpRelease, tags{audit.TagIssuer: testIssuer, audit.TagSerial: []byte{1}})
+	l.revocations = nil
+	l.releases = []ReleaseRow{{Issuer: testIssuer, Serial: []byte{1}, Leaf: index}}
+}
 
-	checkTampering(t, byBoth, scenario, map[string]tampering{
+func TestOnlyAHoldCanBeReleased(t *testing.T) {
+	checkTampering(t, byBoth, releasedHold, map[string]tampering{
 		"permanent":   field("revocation", audit.TagReason, reasonKeyCompromise, "which is not on hold"),
 		"other shard": then("which the database does not", func(l *testLog) { l.releases[0].Shard = 1 }),
 		"added":       then("which no entry does", func(l *testLog) { l.releases = append(l.releases, ReleaseRow{}) }),
@@ -85,4 +85,56 @@ func TestRevocationOnlyBecomesMoreSerious(t *testing.T) {
 			expect.Equal(t, fmt.Sprintf("revocation %d may replace %d", j, i), after.mayReplace(before), j > i)
 		}
 	}
+}
+
+// blockedKey blocks a key, and unblocks it.
+func blockedKey(l *testLog) {
+	l.begin()
+	key := tags{audit.TagBlocked: otherHash}
+	l.event("", audit.OpKeyBlock, key)
+	l.blocked = []BlockedRow{{SPKI: otherHash, Leaf: l.event("", audit.OpKeyUnblock, key)}}
+}
+
+func TestChangedBlockedKeysAreReported(t *testing.T) {
+	blockAgain := func(l *testLog) uint64 { return l.event("", audit.OpKeyBlock, tags{audit.TagBlocked: otherHash}) }
+
+	checkTampering(t, byBoth, blockedKey, map[string]tampering{
+		"deleted":       then("entry 1: its record of key", func(l *testLog) { l.blocked = nil }),
+		"still blocked": then("entry 2: its record of key", func(l *testLog) { l.blocked[0].Blocked = true }),
+		"block is lost": then("entry 3: its record of key", func(l *testLog) { blockAgain(l) }),
+		"repeated block keeps the first row": then("", func(l *testLog) {
+			l.blocked = []BlockedRow{{SPKI: otherHash, Leaf: blockAgain(l), Blocked: true}}
+			blockAgain(l)
+		}),
+		"other reason": then("entry 3: its record of key", func(l *testLog) {
+			l.blocked = []BlockedRow{{SPKI: otherHash, Leaf: blockAgain(l), Blocked: true, Reason: "other"}}
+		}),
+	})
+}
+
+func TestOrphanedCertificateMustBeRevoked(t *testing.T) {
+	scenario := func(l *testLog) {
+		l.begin()
+		intent := l.intent("", audit.OpCertificate, tags{audit.TagIssuer: testIssuer, audit.TagSerial: []byte{1}})
+		index := l.close("", audit.KindOrphan, audit.OpCertificate, intent, nil)
+		l.serials = []SerialRow{{Issuer: testIssuer, Serial: []byte{1}, Intent: intent}}
+		l.revocations = []RevocationRow{{Issuer: testIssuer, Serial: []byte{1}, Reason: "unspecified", Leaf: index}}
+	}
+
+	checkTampering(t, byBoth, scenario, map[string]tampering{
+		"not revoked": then("entry 2: it revokes 01, which the database does not", func(l *testLog) { l.revocations = nil }),
+	})
+}
+
+// The sweeper's round may have passed the first revocation while the row was still there.
+func TestRoundAcceptsAnEarlierDateOnlyForAKeyCompromise(t *testing.T) {
+	scenario := func(l *testLog) {
+		l.begin()
+		l.revoke(reasonKeyCompromise)
+	}
+
+	checkTampering(t, bySweeper, scenario, map[string]tampering{
+		"earlier": then("", func(l *testLog) { l.revocations[0].At = yesterday }),
+		"later":   then("does not match", func(l *testLog) { l.revocations[0].At = tomorrow }),
+	})
 }

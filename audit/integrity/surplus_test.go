@@ -2,10 +2,12 @@ package integrity
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"chancery/audit"
+	"chancery/test/kit/expect"
 )
 
 type noJournals struct{}
@@ -117,5 +119,109 @@ func TestSurplusInvented(t *testing.T) {
 
 	if len(w.at) > 2*maxCounters || len(w.worst) > maxSurplus {
 		t.Errorf("%d counters and %d surpluses are kept", len(w.at), len(w.worst))
+	}
+}
+
+func TestTimelineSumsUpToASecond(t *testing.T) {
+	second := func(n int64) time.Time { return time.Unix(n, 0) }
+	var line timeline
+	line.add(second(9), 1)
+	line.add(second(10), 2)
+	line.trim(second(10), false)
+	line.add(second(9), 4)
+	line.add(second(10), 8)
+	line.add(second(11), 16)
+
+	expect.Equal(t, "the sum without exact times", line.upTo(second(0), false), 5)
+	expect.Equal(t, "the sum before second 10", line.upTo(second(10), false), 5)
+	expect.Equal(t, "the sum including second 10", line.upTo(second(10), true), 15)
+}
+
+func TestCountIsComparedWithTheSignaturesOfItsSpan(t *testing.T) {
+	key := [32]byte{1}
+	tally := signed(key, today, 3)
+	for count, want := range map[uint64]string{
+		1: "the audit log records at least 2: the counter began later, or was reset",
+		2: "all accounted for",
+		3: "the audit log accounts for 2 at most: 1 were made outside it",
+	} {
+		c := SignatureCount{Token: "T1", Key: key, Count: count, From: today.Add(time.Minute), To: tomorrow}
+		expect.Contains(t, fmt.Sprint("Compare of ", count), tally.Compare(c, noJournals{}, time.Second).String(), want)
+	}
+}
+
+func TestUncountedKeysAreSorted(t *testing.T) {
+	tally := signed([32]byte{20}, today, 1)
+	var want []Comparison
+	for n := range byte(12) {
+		signOnce(tally, [32]byte{11 - n}, today, today)
+		want = append(want, Comparison{Token: "T1", Key: [32]byte{n}})
+	}
+
+	expect.Equal(t, "Uncounted", tally.Uncounted([]SignatureCount{{Token: "T1", Key: [32]byte{20}}}), want)
+}
+
+func TestCountsBetweenTwoReadings(t *testing.T) {
+	earlier := []SignatureCount{{Count: 5, To: today}}
+	for count, want := range map[uint64][]SignatureCount{
+		4: nil,
+		5: {{Count: 0, From: today, To: tomorrow}},
+		6: {{Count: 1, From: today, To: tomorrow}},
+	} {
+		between, reset := CountsBetween(earlier, []SignatureCount{{Count: count, To: tomorrow}})
+		expect.Equal(t, fmt.Sprint("the span up to a count of ", count), between, want)
+		expect.Equal(t, fmt.Sprint("the counters that were reset at ", count), len(reset), 1-len(want))
+	}
+}
+
+func TestReadCountsRefusesMalformedFiles(t *testing.T) {
+	valid := fmt.Sprintf("token_serial,key_spki_sha256,count,from,to\nT1,%x,7,2030-01-01T12:00:00Z,2030-01-02T12:00:00Z\n", otherHash)
+	counts, err := ReadCounts(strings.NewReader("count\n" + valid))
+	expect.Outcome(t, "ReadCounts after a title", err, "")
+	expect.Equal(t, "the counts", counts, []SignatureCount{{Token: "T1", Key: otherHash, Count: 7, From: today, To: tomorrow, Line: 3}})
+
+	for reason, change := range map[string][2]string{
+		"a column is missing": {",from", ""},
+		"line 2: key_spki":    {",ee", ",e"},
+		"line 2: count:":      {",7,", ",-7,"},
+		"line 2: from:":       {"01-01T", "01-00T"},
+		"line 2: to:":         {"01-02T", "01-00T"},
+		"later than from":     {"01-02T", "01-01T"},
+	} {
+		_, err := ReadCounts(strings.NewReader(strings.Replace(valid, change[0], change[1], 1)))
+		expect.Error(t, "ReadCounts", err, reason)
+	}
+}
+
+func TestSurplusAlarmKeepsTheFirstOfTheLargest(t *testing.T) {
+	key := [32]byte{1}
+	tally := signed(key, today, 1)
+	w := newSurplusWatch()
+
+	for hour, step := range []struct {
+		count uint64
+		want  string
+	}{
+		{3, "3 signatures since it was put there to 2030-01-01T13"},
+		{3, "3 signatures since it was put there to 2030-01-01T13"},
+		{4, "4 signatures since it was put there to 2030-01-01T15"},
+	} {
+		counts := []SignatureCount{{Token: "T1", Key: key, Count: step.count, To: today.Add(time.Duration(hour+1) * time.Hour)}}
+		alarms := w.alarms(tally, CountsReading{Counts: counts, WorkerJournals: noJournals{}})
+		expect.Contains(t, "the alarms", fmt.Sprint(alarms), step.want)
+	}
+}
+
+func TestSurplusAlarmsAreSorted(t *testing.T) {
+	key := [32]byte{1}
+	var counts []SignatureCount
+	for n := range 20 {
+		counts = append(counts, SignatureCount{Token: fmt.Sprint(99 - n), Key: key, Count: 1, To: tomorrow})
+	}
+
+	alarms := newSurplusWatch().alarms(signed(key, today, 1), CountsReading{Counts: counts, WorkerJournals: noJournals{}})
+	expect.Equal(t, "the number of alarms", len(alarms), len(counts))
+	for i, alarm := range alarms {
+		expect.Contains(t, "the alarm", alarm.What, fmt.Sprintf("on token %d:", 80+i))
 	}
 }

@@ -2,9 +2,11 @@ package integrity
 
 import (
 	"encoding/binary"
+	"fmt"
 	"testing"
 
 	"chancery/audit"
+	"chancery/test/kit/expect"
 )
 
 // commit stores an opening for the next entry, and returns its commitment.
@@ -47,6 +49,7 @@ func TestMiscountedUsesAreReported(t *testing.T) {
 		"other root":     field("done", audit.TagArtefact, otherHash, "does not repeat the root"),
 		"plaintext hash": field("done", audit.TagResults, otherHash, "it records 1 results"),
 		"unknown use":    field("done", audit.TagWithheld, []byte{2}, "withholds use 2 of 2"),
+		"both withheld":  field("done", audit.TagWithheld, []byte{0, 1}, ""),
 		"withheld twice": field("done", audit.TagWithheld, []byte{1, 1}, "withholds use 1 of 2"),
 		"more attempts":  field("done", audit.TagAttempts, attemptsOf(3), "it records 3 attempts"),
 	})
@@ -63,6 +66,8 @@ func TestMiscountedBatchesAreReported(t *testing.T) {
 		"empty":          field("batch", audit.TagBatch, 0, "an intent for a batch of 0"),
 		"too large":      field("batch", audit.TagBatch, 4097, "an intent for a batch of 4097"),
 		"certificates":   then("only OCSP responses", func(l *testLog) { l.intent("", audit.OpCertificate, tags{audit.TagBatch: 2}) }),
+		"smallest":       then("", func(l *testLog) { l.intent("", audit.OpOCSP, tags{audit.TagBatch: 1}) }),
+		"largest":        then("", func(l *testLog) { l.intent("", audit.OpOCSP, tags{audit.TagBatch: 4096}) }),
 		"fewer attempts": field("done", audit.TagAttempts, attemptsOf(1), "it records 1 attempts"),
 		"more attempts":  field("done", audit.TagAttempts, attemptsOf(5), "it records 5 attempts"),
 	})
@@ -76,29 +81,37 @@ func TestChangedPersonalDataIsReported(t *testing.T) {
 	})
 }
 
+func notesOf(index uint64) []byte {
+	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint64(nil, index), uint16(audit.TagNotes))
+}
+
+func erasedNotes(l *testLog) {
+	decryptedBatch(l)
+	notes := l.openings[0].Openings[0].Value
+	l.openings = nil
+
+	index := l.event("erasure", audit.OpErase, tags{
+		audit.TagErased:    notesOf(1),
+		audit.TagCount:     1,
+		audit.TagNotesOf:   1,
+		audit.TagNotesRoot: must(audit.ReadNotes(notes)).Root(),
+		audit.TagNotes:     l.commit(audit.TagNotes, string(notes)),
+	})
+	l.keptNotes = map[uint64]uint64{1: index}
+}
+
 func TestFalseErasuresAreReported(t *testing.T) {
-	notesOf := func(index uint64) []byte {
-		return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint64(nil, index), uint16(audit.TagNotes))
-	}
-	scenario := func(l *testLog) {
-		decryptedBatch(l)
-		notes := l.openings[0].Openings[0].Value
-		l.openings = nil
-
-		index := l.event("erasure", audit.OpErase, tags{
-			audit.TagErased:    notesOf(1),
-			audit.TagCount:     1,
-			audit.TagNotesOf:   1,
-			audit.TagNotesRoot: must(audit.ReadNotes(notes)).Root(),
-			audit.TagNotes:     l.commit(audit.TagNotes, string(notes)),
-		})
-		l.keptNotes = map[uint64]uint64{1: index}
-	}
-
-	checkTampering(t, byCommand, scenario, map[string]tampering{
+	checkTampering(t, byCommand, erasedNotes, map[string]tampering{
 		"other count":  field("erasure", audit.TagCount, 2, "is not one of 2"),
 		"other entry":  field("erasure", audit.TagErased, notesOf(2), "still stored or never existed"),
 		"other notes":  field("erasure", audit.TagNotesRoot, otherHash, "its notes are not those of its uses"),
 		"hidden notes": then("cannot be found from entry 1", func(l *testLog) { l.keptNotes = nil }),
 	})
+}
+
+func TestNoOpeningsAreDemandedOfSegmentsWithoutAKey(t *testing.T) {
+	o := openings{keyless: []Unread{{256, 512}, {512, 768}, {1024, 1280}}}
+	for index, want := range map[uint64]bool{255: false, 256: true, 512: true, 767: true, 768: false, 1024: true, 1280: false} {
+		expect.Equal(t, fmt.Sprint("lacksKey of entry ", index), o.lacksKey(index), want)
+	}
 }

@@ -3,6 +3,7 @@ package integrity
 import (
 	"crypto/ed25519"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -56,12 +57,17 @@ func TestChangedEntriesAreReported(t *testing.T) {
 func TestInvalidCheckpointsAreReported(t *testing.T) {
 	const different = "contains a different checkpoint"
 	checkTampering(t, byBoth, checkpointedLog, map[string]tampering{
-		"forged":      then("not signed by the audit log's key", func(l *testLog) { l.checkpoints[0] = l.signedBy(otherKey, l.head) }),
-		"other tree":  then("do not hash to the checkpoint", func(l *testLog) { l.checkpoint(audit.Head{Size: 4}) }),
-		"larger tree": then("entries were cut off", func(l *testLog) { l.checkpoint(audit.Head{Size: 5}) }),
-		"row's size":  then(different, func(l *testLog) { l.checkpoints[0].size++ }),
-		"row's body":  then(different, func(l *testLog) { l.checkpoints[0].body = "x" }),
-		"row's note":  then(different, func(l *testLog) { l.checkpoints[0].note = l.signedBy(testKey, l.head).note }),
+		"forged":     then("not signed by the audit log's key", func(l *testLog) { l.checkpoints[0] = l.signedBy(otherKey, l.head) }),
+		"other tree": then("do not hash to the checkpoint", func(l *testLog) { l.checkpoint(audit.Head{Size: 4}) }),
+		"empty tree": then("do not hash to the checkpoint", func(l *testLog) {
+			l.checkpoint(audit.Head{})
+			l.checkpoint(audit.Head{Size: 4})
+		}),
+		"rows out of order": then("do not hash to the checkpoint", func(l *testLog) { l.checkpoint(audit.Head{Size: 2}) }),
+		"larger tree":       then("entries were cut off", func(l *testLog) { l.checkpoint(audit.Head{Size: 5}) }),
+		"row's size":        then(different, func(l *testLog) { l.checkpoints[0].size++ }),
+		"row's body":        then(different, func(l *testLog) { l.checkpoints[0].body = "x" }),
+		"row's note":        then(different, func(l *testLog) { l.checkpoints[0].note = l.signedBy(testKey, l.head).note }),
 		"other origin": then(different, func(l *testLog) {
 			l.checkpoints = append(l.checkpoints, checkpointRow{size: l.head.Size, body: string(l.head.Body("other"))})
 		}),
@@ -99,10 +105,14 @@ func TestJournalAndAnchorContradictTheDatabase(t *testing.T) {
 	}
 
 	checkTampering(t, byCommand, checkpointedLog, map[string]tampering{
-		"longer journal": then("the intent journal knows 5 entries", func(l *testLog) { l.journal = journals(4) }),
-		"other entry":    then("not what the intent journal kept", func(l *testLog) { l.journal = journals(3) }),
-		"longer anchor":  then("cut off", func(l *testLog) { l.anchor = l.signedBy(testKey, audit.Head{Size: 5}).note + "\n" }),
-		"other anchor":   then("do not hash", func(l *testLog) { l.anchor = l.signedBy(testKey, audit.Head{Size: 4}).note + "\n" }),
+		"same journal": then("", func(l *testLog) {
+			l.journal = fmt.Sprintf("3 3 %x - -\n4 - - - -\n", [32]byte(audit.LeafHash(l.leaves[3].Bytes)))
+		}),
+		"entry that a recovery abandoned": then("", func(l *testLog) { l.journal = journals(3) + "3 recovering - - -\n" }),
+		"longer journal":                  then("the intent journal knows 5 entries", func(l *testLog) { l.journal = journals(4) }),
+		"other entry":                     then("not what the intent journal kept", func(l *testLog) { l.journal = journals(3) }),
+		"longer anchor":                   then("cut off", func(l *testLog) { l.anchor = l.signedBy(testKey, audit.Head{Size: 5}).note + "\n" }),
+		"other anchor":                    then("do not hash", func(l *testLog) { l.anchor = l.signedBy(testKey, audit.Head{Size: 4}).note + "\n" }),
 		"entry that pretends to be from a newer version": then("not what the intent journal kept", func(l *testLog) {
 			l.event("", 9999, nil)
 			l.journal = journals(4)
@@ -112,6 +122,10 @@ func TestJournalAndAnchorContradictTheDatabase(t *testing.T) {
 
 func TestAbandonedIntentIsReported(t *testing.T) {
 	checkTampering(t, byCommand, checkpointedLog, map[string]tampering{
+		"open for a minute": then("", func(l *testLog) {
+			l.now = today.Add(time.Minute)
+			l.fillTo(5)
+		}),
 		"open for over a minute": then("the intent was never closed", func(l *testLog) {
 			l.now = today.Add(61 * time.Second)
 			l.fillTo(5)
@@ -152,4 +166,46 @@ func TestSweeperReportsALogThatShrinks(t *testing.T) {
 	l.head = earlier
 	s.advanceFront(t.Context())
 	expect.Error(t, "after the rollback", s.ledger.Broken(), "ends at 1 but had 3 entries")
+}
+
+func TestReportCountsTheEntries(t *testing.T) {
+	l := newLog(t)
+	l.begin()
+	file := tags{audit.TagEvidence: otherHash}
+	l.done("", audit.OpCMS, l.intent("", audit.OpCMS, file), nil)
+	l.close("", audit.KindFailed, audit.OpCMS, l.intent("", audit.OpCMS, file), nil)
+
+	l.now = l.now.Add(-audit.MaxBackward)
+	l.close("", audit.KindOrphan, audit.OpCMS, l.intent("", audit.OpCMS, file), nil)
+	l.now = l.now.Add(-audit.MaxBackward - time.Second)
+	l.intent("", audit.OpCMS, file)
+	l.checkpoint(l.head)
+
+	report, err := Ledger(t.Context(), l.source(), nil, strings.NewReader(l.checkpoints[0].note+"\n"))
+	expect.Outcome(t, "Ledger", err, "")
+	expect.Equal(t, "the report", report, Report{
+		Origin: audit.Origin("ca.example", l.id), Ledger: fmt.Sprintf("%x", l.id[:]), Root: fmt.Sprintf("%x", [32]byte(l.head.Root())),
+		Size: 8, Intents: 4, Done: 1, Failed: 1, Orphans: 1, Open: 1, Backward: 1, Last: l.now,
+		Checkpoints: 1, Anchored: 1, Signed: 8, Hashes: Hashes{Stated: 1},
+	})
+}
+
+// newerEntry ends with an entry that only a newer version knows, at index 4.
+func newerEntry(l *testLog) {
+	checkpointedLog(l)
+	l.event("", 9999, nil)
+	l.checkpoint(l.head)
+}
+
+func TestLogOfANewerVersionIsDeclinedUnlessItsTreeIsWrong(t *testing.T) {
+	for reason, change := range map[string]func(*testLog){
+		"use the version of Chancery that wrote it": func(*testLog) {},
+		"do not hash to the head":                   func(l *testLog) { l.head.Range[0][0] ^= 1 },
+		"do not hash to the checkpoint":             func(l *testLog) { l.checkpoint(audit.Head{Size: 5}) },
+	} {
+		l := newLog(t)
+		newerEntry(l)
+		change(l)
+		expect.Error(t, "Ledger", verifyOffline(l), reason)
+	}
 }
