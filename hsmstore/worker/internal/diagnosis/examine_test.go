@@ -4,15 +4,9 @@ import (
 	"bufio"
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
-	"net"
-	"os"
 	"slices"
 	"strings"
-	"sync"
-	"syscall"
 	"testing"
 
 	"github.com/miekg/pkcs11"
@@ -21,7 +15,6 @@ import (
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/softhsm"
-	"chancery/hsmstore/worker/internal/child"
 	"chancery/hsmstore/worker/internal/keyops"
 	"chancery/hsmstore/worker/internal/token"
 	"chancery/hsmstore/worker/internal/tokentest"
@@ -71,21 +64,8 @@ type transcript struct {
 func (x *examination) run() (heard transcript) {
 	expect.ErrorIs(x.t, "Finalize", x.module.Finalize(), nil)
 
-	var ends []*net.UnixConn
-	for _, fd := range must(syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)) {
-		file := os.NewFile(uintptr(fd), "socket")
-		ends = append(ends, must(net.FileConn(file)).(*net.UnixConn))
-		file.Close()
-	}
-	defer ends[1].Close()
-
-	var parent sync.WaitGroup
-	parent.Go(func() { expect.ErrorIs(x.t, "the end of the transcript", heard.read(bufio.NewReader(ends[1])), io.EOF) })
-
-	e := &examiner{child: &child.Process{Conn: ends[0]}, req: x.request, pin: x.pin}
-	e.examine()
-	expect.ErrorIs(x.t, "writing to the parent", errors.Join(e.err, ends[0].Close()), nil)
-	parent.Wait()
+	e := &examiner{req: x.request, pin: x.pin}
+	heard = listen(x.t, e, e.examine)
 
 	if e.m == nil {
 		expect.ErrorIs(x.t, "Initialize", x.module.Initialize(), nil)
