@@ -5,6 +5,8 @@ import (
 	"crypto/sha256"
 	"encoding/asn1"
 	"encoding/json"
+	"fmt"
+	"math"
 	"slices"
 	"testing"
 	"time"
@@ -201,4 +203,27 @@ func FuzzSignedApproval(f *testing.F) {
 			t.Errorf("%x was signed as leaf %d", message, use.Index)
 		}
 	})
+}
+
+func TestTreeRefusesMalformedMessagesAndUnknownLeaves(t *testing.T) {
+	tree := newCourt().tree
+	_, err := tree.Add(attributes("four", asked, asked))
+	expect.Error(t, "Add with two signing times", err, "is there twice")
+
+	expect.Boundary(t, "the leaf to prove", 2, 3, func(leaf int64) error {
+		_, err := tree.Prove(approvalterms.SignedApproval{}, leaf)
+		return err
+	})
+}
+
+func TestParseUseLimitsTheIndex(t *testing.T) {
+	for index, want := range map[int64]bool{math.MaxInt32: true, math.MaxInt32 + 1: false} {
+		_, ok := approvalterms.ParseUse(approvalterms.Use{Index: index}.Name(), make([]byte, sha256.Size))
+		expect.Equal(t, fmt.Sprint("whether ParseUse accepts the index ", index), ok, want)
+	}
+}
+
+func TestUnreadableSignedApprovalIsRefused(t *testing.T) {
+	_, err := newCourt().sign("release", attributes("one"), &approvalterms.SignedApproval{})
+	expect.ErrorIs(t, "signing", err, quorum.ErrProposal)
 }

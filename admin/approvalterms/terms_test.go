@@ -2,6 +2,7 @@ package approvalterms_test
 
 import (
 	"bytes"
+	"strings"
 	"testing"
 
 	"chancery/admin/approvalterms"
@@ -20,7 +21,7 @@ func TestTermsAreOneMemberOfTheParameters(t *testing.T) {
 	read, err := approvalterms.Of("generate-key", []byte(complete))
 	expect.Outcome(t, "Of", err, "")
 	expect.Equal(t, "the words", read.Words(),
-		[]approvalterms.Line{{Kind: "ceiling", Subject: "encryption db", Text: "key db encrypts or decrypts; at most 10 an hour"}})
+		[]approvalterms.Line{{Kind: "signing limit", Subject: "encryption db", Text: "key db encrypts or decrypts; at most 10 an hour"}})
 
 	again, err := approvalterms.With([]byte(own), read)
 	expect.Outcome(t, "With", err, "")
@@ -39,6 +40,7 @@ func TestEmptyTermsChangeNothing(t *testing.T) {
 func TestTermsThatCannotBeShownAreRefused(t *testing.T) {
 	for _, c := range []struct{ action, text, reason string }{
 		{"sign-release", ofKey, "cannot change signing limits"},
+		{"issue-certificate", `{"certificates":[{}]}`, "needs an issuer, one key and a lifetime"},
 		{"generate-key", `{"newer":1}`, "cannot read them"},
 		{"generate-key", `{"ceilings":{"x":{"version":1,"allowances":[{"newer":1}]}}}`, "cannot read them"},
 		{"generate-key", `{"ceilings":{"x":{"version":1,"allowances":[{}]}}}`, "exactly one known kind"},
@@ -64,4 +66,21 @@ func FuzzOf(f *testing.F) {
 			t.Errorf("%s became %s", parameters, again)
 		}
 	})
+}
+
+func TestTermsAreLimitedInSize(t *testing.T) {
+	check := func(count int64) error {
+		s := approvalterms.Signatures{SigningLimit: "signing release", Count: count, Root: quorum.HexHash([32]byte{})}
+		return approvalterms.Terms{Signatures: &s}.Check("sign-release")
+	}
+	expect.Boundary(t, "the fewest signatures", 1, 0, check)
+	expect.Boundary(t, "the most signatures", approvalterms.MaxSignatures, approvalterms.MaxSignatures+1, check)
+
+	tooLong := `{"a":"` + strings.Repeat("a", quorum.MaxParameters) + `","terms":{}}`
+	expect.Equal(t, "whether Without leaves long parameters alone", string(approvalterms.Without([]byte(tooLong))) == tooLong, true)
+}
+
+func TestTermsMustBeUTF8(t *testing.T) {
+	_, err := approvalterms.With([]byte("{}"), approvalterms.Terms{Signatures: &approvalterms.Signatures{Root: "\xff"}})
+	expect.Error(t, "With", err, "encoding the terms")
 }

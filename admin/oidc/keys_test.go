@@ -5,8 +5,12 @@ import (
 	"crypto/x509"
 	"encoding/json/v2"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -68,4 +72,87 @@ func TestANewKeyIDMakesTheKeysBeFetched(t *testing.T) {
 		expect.ErrorIs(t, "an unknown key while the issuer is unavailable", verifyLater("wednesday"), oidc.ErrUnavailable)
 		expect.ErrorIs(t, "a known key while the issuer is unavailable", verifyLater("tuesday"), nil)
 	})
+}
+
+func TestTrustNeedsAnIssuerAndReadableKeys(t *testing.T) {
+	const issuer = "https://idp.example"
+	const notAKey = "-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----\n"
+
+	for name, c := range map[string]struct {
+		trust  oidc.Trust
+		reason string
+	}{
+		"nothing":   {oidc.Trust{}, "issuer is missing"},
+		"roots":     {oidc.Trust{Issuer: issuer, Roots: "x"}, "roots: "},
+		"empty key": {oidc.Trust{Issuer: issuer, Keys: []string{""}}, "keys[0]: it must be public keys"},
+		"not a key": {oidc.Trust{Issuer: issuer, Keys: []string{notAKey}}, "keys[0]: it must be public keys"},
+	} {
+		expect.Error(t, name, c.trust.Check(false), c.reason)
+	}
+}
+
+// servedBy returns an issuer whose requests go to a handler in memory.
+func servedBy(trust oidc.Trust, handler http.HandlerFunc) *oidc.Issuer {
+	client := func(*x509.CertPool) *http.Client { return &http.Client{Transport: &inMemory{provider: handler}} }
+	return must(oidc.NewIssuer(trust, client, false))
+}
+
+// failureOf calls Failure on a fake clock, so that its time limit never cuts a fetch short.
+func failureOf(t *testing.T, issuer *oidc.Issuer, at time.Time) (err error) {
+	synctest.Test(t, func(t *testing.T) { err = issuer.Failure(t.Context(), at) })
+	return err
+}
+
+func TestFailureSaysWhyKeysCannotBeFetchedUntilTheyCan(t *testing.T) {
+	const metadata = `{"issuer":"https://idp.example","jwks_uri":"%s://idp.example/keys"}`
+	keys := string(must(json.Marshal(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: idp.New(t).Key.Public()}}})))
+
+	var scheme, served string
+	issuer := servedBy(oidc.Trust{Issuer: "https://idp.example"}, func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.URL.Path != "/keys":
+			fmt.Fprintf(w, metadata, scheme)
+		case served == "":
+			w.WriteHeader(http.StatusNotFound)
+		default:
+			fmt.Fprint(w, served)
+		}
+	})
+
+	for minute, step := range []struct{ scheme, served, reason string }{
+		{"http", keys, "which is not https"},
+		{"https", "", "answers with the status 404"},
+		{"https", "{}", "is not a JWK set"},
+		{"https", keys, ""},
+	} {
+		scheme = step.scheme
+		served = step.served
+		expect.Outcome(t, "Failure", failureOf(t, issuer, now.Add(time.Duration(minute)*time.Minute)), step.reason)
+	}
+}
+
+func TestBearerFileIsSentOnlyIfItHasATokenOfTheIssuer(t *testing.T) {
+	tokenOf := func(issuer string) string { return "e30." + idp.B64(fmt.Appendf(nil, `{"iss":%q}`, issuer)) + ".AA" }
+	own := tokenOf("https://idp.example")
+	padded := func(size int) string { return own + strings.Repeat("\n", size-len(own)) }
+
+	for name, c := range map[string]struct{ content, sent, reason string }{
+		"largest":      {padded(16 << 10), "Bearer " + own, "the status 418"},
+		"too large":    {padded(16<<10 + 1), "", "is not a readable file"},
+		"other issuer": {tokenOf("https://other.example"), "", "is not a readable file"},
+		"missing":      {"", "", "is not a readable file"},
+	} {
+		trust := oidc.Trust{Issuer: "https://idp.example", BearerFile: filepath.Join(t.TempDir(), "token")}
+		if c.content != "" {
+			expect.Outcome(t, "writing the file", os.WriteFile(trust.BearerFile, []byte(c.content), 0o600), "")
+		}
+
+		var sent string
+		issuer := servedBy(trust, func(w http.ResponseWriter, r *http.Request) {
+			sent = r.Header.Get("Authorization")
+			w.WriteHeader(http.StatusTeapot)
+		})
+		expect.Error(t, name, failureOf(t, issuer, now), c.reason)
+		expect.Equal(t, name+": the header", sent, c.sent)
+	}
 }

@@ -368,3 +368,37 @@ func TestAttack_WEB_21_PlainKeys(t *testing.T) {
 		})
 	}
 }
+
+func TestFingerprintCoversAllThatDecidesOnRoles(t *testing.T) {
+	provider := idp.New(t)
+	original := must(oidc.New(config(provider))).Fingerprint()
+
+	for name, change := range map[string]func(*oidc.Config){
+		"issuer":       func(c *oidc.Config) { c.Issuer += "/other" },
+		"client":       func(c *oidc.Config) { c.ClientID = "other" },
+		"groups claim": func(c *oidc.Config) { c.GroupsClaim = "other" },
+		"user claim":   func(c *oidc.Config) { c.UserClaim = "other" },
+		"scopes":       func(c *oidc.Config) { c.Scopes = []string{"other"} },
+		"roles":        func(c *oidc.Config) { c.Roles["pki"] = c.Roles["watch"] },
+		"secret":       func(c *oidc.Config) { c.ClientSecret = "other" },
+	} {
+		cfg := config(provider)
+		change(&cfg)
+		expect.Equal(t, "whether it covers the "+name, must(oidc.New(cfg)).Fingerprint() != original, name != "secret")
+	}
+}
+
+func TestFinishReportsAProviderThatIsDown(t *testing.T) {
+	cfg := config(idp.New(t))
+	cfg.Client = &http.Client{Transport: &inMemory{isDown: true}}
+	flow := oidc.Flow{State: "own", Begun: now.Unix()}
+
+	_, err := must(oidc.New(cfg)).Finish(t.Context(), now, flow, url.Values{"state": {"own"}, "code": {"good"}})
+	expect.ErrorIs(t, "Finish", err, errNoRoute)
+}
+
+func TestAuthenticationTimeOfZeroIsUnknown(t *testing.T) {
+	who, err := finish(t, func(i *idp.Issuer) { i.Claims = map[string]any{"auth_time": 0} })
+	expect.Outcome(t, "Finish", err, "")
+	expect.Equal(t, "the time of the sign-in", who.At, time.Time{})
+}

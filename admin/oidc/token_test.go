@@ -120,7 +120,7 @@ func TestIssuerIsAPlainURL(t *testing.T) {
 	provider := idp.New(t)
 	host := strings.TrimPrefix(provider.URL, "http://")
 
-	for _, address := range []string{provider.URL + "?a", provider.URL + "#a", "http://user@" + host, "ftp://" + host, "https:///a"} {
+	for _, address := range []string{provider.URL + "?a", provider.URL + "#a", "http://user@" + host, "ftp://" + host, "https:///a", "%"} {
 		_, err := oidc.NewIssuer(oidc.Trust{Issuer: address}, nil, true)
 		expect.Error(t, address, err, "must be an https URL")
 	}
@@ -154,6 +154,7 @@ func TestSignInResponseBelongsToACurrentFlow(t *testing.T) {
 		"valid, so the code is next": {[]string{"own"}, 0, "has no code"},
 		"another state":              {[]string{"other"}, 0, "another sign-in"},
 		"two states":                 {[]string{"own", "other"}, 0, "another sign-in"},
+		"just in time":               {[]string{"own"}, 10 * time.Minute, "has no code"},
 		"too late":                   {[]string{"own"}, time.Hour, "took too long"},
 		"before it began":            {[]string{"own"}, -time.Hour, "took too long"},
 	} {

@@ -91,6 +91,8 @@ func TestOnlyAdditionsKeepEarlierApprovalsValid(t *testing.T) {
 	next := successor(first, "dan")
 	expect.Equal(t, "OnlyAddsTo after an addition", next.OnlyAddsTo(first), true)
 
+	expect.Equal(t, "OnlyAddsTo without an addition", successor(first).OnlyAddsTo(first), false)
+
 	next.Officers = slices.Delete(next.Officers, 2, 3)
 	expect.Equal(t, "OnlyAddsTo after a replacement", next.OnlyAddsTo(first), false)
 

@@ -1,7 +1,10 @@
 package quorum_test
 
 import (
+	"crypto/rsa"
+	"crypto/x509"
 	"fmt"
+	"math/big"
 	"strings"
 	"testing"
 
@@ -86,6 +89,14 @@ func TestUserListIsValidUpToEachLimit(t *testing.T) {
 			}
 			return list
 		}},
+		{"roles", quorum.MaxRoles, func(n int) quorum.UserList {
+			list := votersList(3)
+			list.Officers[0].Roles = nil
+			for i := range n {
+				list.Officers[0].Roles = append(list.Officers[0].Roles, rbac.Assignment{Role: rbac.Signer, Key: fmt.Sprint("key-", i)})
+			}
+			return list
+		}},
 		{"passkeys", 8, func(n int) quorum.UserList {
 			list := votersList(2)
 			list.Officers[0].Passkeys = nil
@@ -121,4 +132,39 @@ requester no
 vote final
 lifetime 604800
 `)
+}
+
+func TestPolicyOmitsTheQuorumsThatAreNotSet(t *testing.T) {
+	expect.Equal(t, "Policy", votersList(2).Policy(), "chancery/policy/v1\napprove 2 of 2\nrequester no\nvote final\nlifetime 604800\n")
+}
+
+func TestPanelIsValidUpToEachLimit(t *testing.T) {
+	panel := func(need, people int) *quorum.Panel {
+		p := &quorum.Panel{Need: need}
+		for i := range people {
+			p.People = append(p.People, fmt.Sprint(i))
+		}
+		return p
+	}
+
+	expect.Boundary(t, "the people", panel(2, quorum.MaxOfficers), panel(2, quorum.MaxOfficers+1), (*quorum.Panel).Check)
+	expect.Boundary(t, "the fewest approvals", panel(1, 3), panel(0, 3), (*quorum.Panel).Check)
+	expect.Boundary(t, "the most approvals", panel(3, 3), panel(4, 3), (*quorum.Panel).Check)
+}
+
+func TestPasskeyIsValidUpToEachLimit(t *testing.T) {
+	withID := func(size int) quorum.Passkey { return quorum.Passkey{ID: make([]byte, size), SPKI: spkiOf("ada")} }
+	withRSA := func(bits int) quorum.Passkey {
+		modulus := new(big.Int).SetBit(big.NewInt(1), bits-1, 1)
+		return quorum.Passkey{ID: []byte("id"), SPKI: must(x509.MarshalPKIXPublicKey(&rsa.PublicKey{N: modulus, E: 65537}))}
+	}
+
+	expect.Boundary(t, "the shortest ID", withID(1), withID(0), quorum.Passkey.Check)
+	expect.Boundary(t, "the longest ID", withID(1023), withID(1024), quorum.Passkey.Check)
+	expect.Boundary(t, "the smallest RSA key", withRSA(2048), withRSA(2047), quorum.Passkey.Check)
+	expect.Boundary(t, "the largest RSA key", withRSA(4096), withRSA(4097), quorum.Passkey.Check)
+	expect.Boundary(t, "the size of an assertion", 8<<10, 8<<10+1, func(size int) error {
+		_, err := quorum.DecodeAssertion(quorum.Assertion{Signature: make([]byte, size-6)}.Encode())
+		return err
+	})
 }

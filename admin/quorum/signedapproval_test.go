@@ -210,3 +210,22 @@ func TestRecoveryGivesUpOnlyTheApprovedRange(t *testing.T) {
 		expect.Equal(t, fmt.Sprint("GivesUp of size ", size), quorum.Recovery{Common: 5, Known: 9}.GivesUp(size), want)
 	}
 }
+
+func TestEarlierApprovalCountsWhileItsVotersAreAQuorum(t *testing.T) {
+	earlier := newUserList()
+	w := approve(earlier, proposalFor(earlier), "ada", "bob")
+
+	for reason, change := range map[string]func(*quorum.UserList){
+		"":                        func(r *quorum.UserList) { r.Officers = r.Officers[:2] },
+		"has 2 of 3 approvals":    func(r *quorum.UserList) { r.Quorum = 3 },
+		`no voting officer "ada"`: func(r *quorum.UserList) { r.Officers = r.Officers[1:] },
+	} {
+		inForce := newUserList()
+		change(&inForce)
+		_, err := w.CheckUnder(inForce, nil, ledger)
+		expect.Outcome(t, "CheckUnder", err, reason)
+	}
+
+	_, err := w.CheckUnder(earlier, nil, logformat.LedgerID{2})
+	expect.Error(t, "CheckUnder in another CA", err, "belongs to audit log")
+}

@@ -1,9 +1,12 @@
 package quorum_test
 
 import (
+	"strings"
 	"testing"
 
 	"chancery/admin/quorum"
+	"chancery/api/rbac"
+	"chancery/audit/logformat"
 	"chancery/test/kit/expect"
 )
 
@@ -14,6 +17,7 @@ func TestEveryOriginBelongsToTheRelyingParty(t *testing.T) {
 		"https://otherca.example":    foreign,
 		"https://ca.example.test":    foreign,
 		"https://ca.example/path":    foreign,
+		"https://ca.example:port":    foreign,
 		"http://ca.example":          foreign,
 	} {
 		userList := newUserList()
@@ -49,4 +53,51 @@ func TestEqualPanelsHaveTheSameUsersAndThreshold(t *testing.T) {
 	expect.Equal(t, "a lower threshold", both.Equal(panel(1, "ada", "bob")), false)
 	expect.Equal(t, "another person", both.Equal(panel(2, "ada", "cy")), false)
 	expect.Equal(t, "no panel", both.Equal(nil), false)
+}
+
+// Entries of the audit log commit to the digest, so its encoding can never change.
+func TestDigestOfAUserListIsFixed(t *testing.T) {
+	list := quorum.UserList{
+		Version: 1, Quorum: 2, CLI: 3, RPID: "r", Origins: []string{"o"},
+		Officers: []quorum.Officer{{Name: "b"}, {
+			Name:     "a",
+			SPKI:     []byte("k"),
+			Passkeys: []quorum.Passkey{{ID: []byte("i"), SPKI: []byte("p"), Label: "l"}},
+			Roles:    []rbac.Assignment{{Role: "w", Issuer: "x", Profile: "y", Key: "z"}},
+		}},
+		Groups: []quorum.Group{{Name: "g", Quorum: 4, Members: []string{"a"}}},
+	}
+
+	// Below, N stands for the first byte of a 16-bit number, and L for the length of a text of one letter.
+	expand := strings.NewReplacer("N", "\x00", "L", "\x00\x00\x00\x01", " ", "").Replace
+	encoded := expand("\x00\x00\x00\x00\x00\x00\x00\x01 N\x02 N\x03 Lr N\x01 Lo" +
+		"N\x02 La Lk N\x01 Li Lp Ll N\x01 Lw Lx Ly Lz" +
+		"Lb \x00\x00\x00\x00 N\x00 N\x00" +
+		"N\x01 Lg N\x04 N\x01 La")
+	expect.Equal(t, "the digest", list.Digest(), logformat.Digest("people", []byte(encoded)))
+
+	first := quorum.UserList{Quorum: 2, Officers: []quorum.Officer{{Name: "a", SPKI: []byte("z")}, {Name: "b", SPKI: []byte("y")}}}
+	expect.Equal(t, "the digest of version 0", first.Digest(), logformat.Digest("roster", []byte(expand("N\x02 Lb Ly La Lz"))))
+}
+
+func TestEveryUserNeedsValidKeysAndRoles(t *testing.T) {
+	for reason, change := range map[string]func(*quorum.Officer){
+		"officer ada: asn1":          func(o *quorum.Officer) { o.SPKI = []byte("x") },
+		"officer ada: passkey: asn1": func(o *quorum.Officer) { o.Passkeys[0].SPKI = []byte("x") },
+		"there is no role":           func(o *quorum.Officer) { o.Roles[0].Role = "other" },
+	} {
+		ada := user("ada", rbac.CryptoOfficer)
+		change(&ada)
+		expect.Error(t, "CheckOfficer", newUserList().CheckOfficer(ada), reason)
+	}
+}
+
+func TestUserListWithoutPasskeysNeedsNoRelyingParty(t *testing.T) {
+	list := newUserList()
+	list.RPID = ""
+	list.Origins = nil
+	for i := range list.Officers {
+		list.Officers[i].Passkeys = nil
+	}
+	expect.Outcome(t, "Check", list.Check(), "")
 }

@@ -120,3 +120,18 @@ func TestCLIVoteNeedsAnECDSAKey(t *testing.T) {
 	_, err := userList.VerifyBallot(ada, nil, quorum.Approve, nil, signAs("ada", quorum.VoteText(quorum.Approve, nil)))
 	expect.Error(t, "VerifyBallot", err, "not by officer ada")
 }
+
+func TestVoteByAnUnreadableKeyIsRefused(t *testing.T) {
+	userList := newUserList()
+	ada := userList.Officers[0]
+	ada.SPKI = []byte("x")
+	ada.Passkeys[0].SPKI = []byte("y")
+	signature := passkeyApproval("ada", nil, unchanged)
+
+	expect.Error(t, "the CLI key", userList.VerifyVote(ada, ada.SPKI, quorum.Approve, nil, signature), "officer ada: asn1")
+	expect.Error(t, "the passkey", userList.VerifyVote(ada, ada.Passkeys[0].SPKI, quorum.Approve, nil, signature), "passkey: asn1")
+}
+
+func TestDecisionsHaveNames(t *testing.T) {
+	expect.Equal(t, "the names", fmt.Sprint([]quorum.Decision{0, 1, 2, 3}), "[request approve reject decision(3)]")
+}

@@ -88,3 +88,13 @@ func TestConstrainedCANeedsEveryConstraint(t *testing.T) {
 		expect.Equal(t, what, c.isConstrainedBy(&required), what == "unchanged")
 	}
 }
+
+func TestLabelsHaveLowerCaseLettersDigitsAndDashes(t *testing.T) {
+	var allowed []rune
+	for r := range rune(0x100) {
+		if !isNotInLabel(r) {
+			allowed = append(allowed, r)
+		}
+	}
+	expect.Equal(t, "the characters of a label", string(allowed), "-0123456789_abcdefghijklmnopqrstuvwxyz")
+}

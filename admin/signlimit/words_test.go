@@ -1,6 +1,7 @@
 package signlimit_test
 
 import (
+	"crypto/x509"
 	"encoding/json/v2"
 	"fmt"
 	"testing"
@@ -57,4 +58,29 @@ func TestLimitsOfRates(t *testing.T) {
 	check := func(perHour uint64) error { return signlimit.Limits{PerHour: perHour}.Check() }
 	expect.Boundary(t, "the least rate", signlimit.LeastRate, signlimit.LeastRate-1, check)
 	expect.Boundary(t, "the greatest rate", signlimit.MostRate, signlimit.MostRate+1, check)
+}
+
+func TestWordsSayWhatIsNotLimited(t *testing.T) {
+	for want, allowance := range map[string]signlimit.Allowance{
+		"; any name that a profile allows":                 {CA: &signlimit.CA{}},
+		"; only the names that the entry ":                 {CA: &signlimit.CA{UsesNameList: true}},
+		"; while too few of them answer, it signs nothing": {Witnessed: &signlimit.Witnessed{}},
+		"; without approval":                               {Use: signlimit.Signatures},
+	} {
+		expect.Contains(t, "the words", signlimit.Entries{"entry": entry(allowance)}.Words()[0].Allowances[0], want)
+	}
+}
+
+func TestApprovalInWordsShowsTheKeyAndAllNames(t *testing.T) {
+	for want, change := range map[string]func(*x509.Certificate){
+		"one certificate for the key with the SHA-256 ab": func(*x509.Certificate) {},
+		"; names dns:ca.lab.example":                      func(c *x509.Certificate) { c.DNSNames = []string{"ca.lab.example"} },
+		"; except dns:a.lab.example":                      func(c *x509.Certificate) { c.ExcludedDNSDomains = []string{"a.lab.example"} },
+		"; it has no name constraints":                    func(c *x509.Certificate) { c.PermittedDNSDomains = nil },
+		"; a CA with any path length":                     func(c *x509.Certificate) { c.MaxPathLen = -1 },
+	} {
+		approved := must(signlimit.Like(labCA(change)))
+		approved.Key = "ab"
+		expect.Contains(t, "the words", approved.Words(), want)
+	}
 }

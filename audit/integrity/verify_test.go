@@ -108,11 +108,11 @@ func TestJournalAndAnchorContradictTheDatabase(t *testing.T) {
 		"same journal": then("", func(l *testLog) {
 			l.journal = fmt.Sprintf("3 3 %x - -\n4 - - - -\n", [32]byte(audit.LeafHash(l.leaves[3].Bytes)))
 		}),
-		"entry that a recovery abandoned": then("", func(l *testLog) { l.journal = journals(3) + "3 recovering - - -\n" }),
-		"longer journal":                  then("the intent journal knows 5 entries", func(l *testLog) { l.journal = journals(4) }),
-		"other entry":                     then("not what the intent journal kept", func(l *testLog) { l.journal = journals(3) }),
-		"longer anchor":                   then("cut off", func(l *testLog) { l.anchor = l.signedBy(testKey, audit.Head{Size: 5}).note + "\n" }),
-		"other anchor":                    then("do not hash", func(l *testLog) { l.anchor = l.signedBy(testKey, audit.Head{Size: 4}).note + "\n" }),
+		"abandoned":      then("", func(l *testLog) { l.journal = journals(3) + "3 recovering - - -\n" }),
+		"longer journal": then("the intent journal knows 5 entries", func(l *testLog) { l.journal = journals(4) }),
+		"other entry":    then("not what the intent journal kept", func(l *testLog) { l.journal = journals(3) }),
+		"longer anchor":  then("cut off", func(l *testLog) { l.anchor = l.signedBy(testKey, audit.Head{Size: 5}).note + "\n" }),
+		"other anchor":   then("do not hash", func(l *testLog) { l.anchor = l.signedBy(testKey, audit.Head{Size: 4}).note + "\n" }),
 		"entry that pretends to be from a newer version": then("not what the intent journal kept", func(l *testLog) {
 			l.event("", 9999, nil)
 			l.journal = journals(4)
