@@ -1,6 +1,7 @@
 package certprofile_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -76,5 +77,31 @@ func TestImportCFSSL(t *testing.T) {
 	} {
 		_, _, err := certprofile.ImportCFSSL([]byte(bad))
 		expect.Error(t, "ImportCFSSL of "+bad, err, reason)
+	}
+}
+
+func TestImportCFSSLLimits(t *testing.T) {
+	for profile, c := range map[string]struct{ note, reason string }{
+		`{"expiry": "1m", "backdate": "1s"}`:  {},
+		`{"backdate": "0s"}`:                  {},
+		`{"expiry": "59s"}`:                   {reason: "at least a minute"},
+		`{"backdate": "-1s"}`:                 {reason: "is not a duration"},
+		`{"backdate": "1h"}`:                  {},
+		`{"backdate": "61m"}`:                 {note: "profile default: backdate can be at most 1h, not 61m"},
+		`{"expiry": "2m", "backdate": "30m"}`: {reason: "profile default: backdate"},
+	} {
+		_, notes, err := certprofile.ImportCFSSL([]byte(`{"signing": {"default": ` + profile + `}}`))
+		expect.Outcome(t, profile, err, c.reason)
+		expect.Equal(t, "the notes on "+profile, strings.Join(notes, "\n"), c.note)
+	}
+}
+
+func TestImportCFSSLKeepsAPathLengthOfZeroOnlyIfItIsStated(t *testing.T) {
+	for member, want := range map[string]bool{`"max_path_len": 0`: false, `"max_path_len_zero": true`: true, `"max_path_len": 1`: true} {
+		out, _, err := certprofile.ImportCFSSL([]byte(`{"signing": {"default": {"ca_constraint": {"is_ca": true, ` + member + `}}}}`))
+		if err != nil {
+			t.Fatalf("ImportCFSSL with %s: %v", member, err)
+		}
+		expect.Equal(t, "whether there is a path length with "+member, strings.Contains(fmt.Sprintf("%s", out), "path_len"), want)
 	}
 }

@@ -217,6 +217,10 @@ func TestCSRForACAMustDescribeACA(t *testing.T) {
 
 	for _, c := range []requestCase{
 		{"a subject", requestNamed("Lab CA"), ""},
+		{"not a CSR", []byte("x"), "it is not DER"},
+		{"a malformed name", csrtest.Request{
+			Subject: csrtest.Subject("Lab CA"), Attrs: csrtest.Asking(csrtest.DNS("a..lab")).Attrs,
+		}.DER(), "a..lab"},
 		{"no subject", requestNamed(), "a CA needs a name"},
 		{"an empty attribute", requestNamed("Lab CA", ""), "could not read it"},
 		{"a control character", requestNamed("Lab\rCA"), "could not read it"},

@@ -1,6 +1,7 @@
 package certprofile_test
 
 import (
+	"crypto/sha256"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/json/v2"
@@ -131,4 +132,20 @@ func TestStrictDERLimits(t *testing.T) {
 			t.Errorf("%s beyond its limit: got no complaint, want one", c.name)
 		}
 	}
+}
+
+func TestSizeOfACSRIsCheckedFirst(t *testing.T) {
+	for size, reason := range map[int]string{64 << 10: "it is not DER", 64<<10 + 1: "at most 65536 are accepted"} {
+		_, err := certprofile.ReadCSR(make([]byte, size))
+		expect.Error(t, fmt.Sprint("ReadCSR of ", size, " zeros"), err, reason)
+	}
+}
+
+func TestUnreadableInputHasAFallbackOrAReason(t *testing.T) {
+	garbage := []byte("x")
+	sum := sha256.Sum256(garbage)
+	expect.Equal(t, "KeyID", certprofile.KeyID(garbage, ""), sum[:20])
+	expect.Equal(t, "NameForCA", certprofile.NameForCA(garbage), "subordinate")
+	expect.Error(t, "LintAgain", certprofile.LintAgain(garbage, ""), "parsing")
+	expect.Error(t, "LintCRL", certprofile.LintCRL(garbage), "lint: parsing")
 }

@@ -25,6 +25,8 @@ import (
 	zx "github.com/zmap/zcrypto/x509"
 	"github.com/zmap/zlint/v3"
 	"github.com/zmap/zlint/v3/lint"
+
+	"chancery/test/kit/expect"
 )
 
 // zlintFiles returns the content of files in zlint's module.
@@ -145,4 +147,11 @@ func FuzzLintsAsZlint(f *testing.F) {
 	}
 
 	f.Fuzz(lintsAsZlint)
+}
+
+func TestWarningsAndErrorsAreFindings(t *testing.T) {
+	for status, reason := range map[lint.LintStatus]string{lint.Pass: "", lint.Notice: "", lint.Warn: "a_lint", lint.Error: "a_lint"} {
+		_, err := collectFindings(maps.All(map[string]*lint.LintResult{"a_lint": {Status: status}}))
+		expect.Outcome(t, status.String(), err, reason)
+	}
 }

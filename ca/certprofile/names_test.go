@@ -6,7 +6,9 @@ import (
 	"testing"
 
 	"chancery/ca/certprofile"
+	"chancery/ca/san"
 	"chancery/internal/dn"
+	"chancery/test/kit/csrtest"
 	"chancery/test/kit/expect"
 )
 
@@ -126,4 +128,102 @@ func TestOnlyListedRequestersAreEntitledToAccountNames(t *testing.T) {
 	for requester, want := range map[string]bool{"officer:ada": true, "scep:a": true, "officer:adam": false, "login:scep:a": false} {
 		expect.Equal(t, requester, p.Entitles(requester), want)
 	}
+}
+
+// hostOfLength returns a DNS name with n characters, at least 33.
+func hostOfLength(n int) string { return strings.Repeat("a", 31) + "." + strings.Repeat("b", n-32) }
+
+func TestNamesBesideACSRJoinOrReplaceItsOwn(t *testing.T) {
+	p := serverProfile(t, `"subject": {"common_name": "name"}`)
+	long := hostOfLength(65)
+	longest := hostOfLength(64)
+
+	for _, c := range []struct {
+		beside  string
+		replace bool
+		names   string
+		cn      string
+	}{
+		{"b.lab", false, "a.lab b.lab", "a.lab"},
+		{"b.lab", true, "b.lab", "b.lab"},
+		{long + " " + longest, true, long + " " + longest, longest},
+	} {
+		csr, err := certprofile.ParseCSRWith(requestFor(), p, certprofile.Beside{Names: typedNames(c.beside), ReplaceNames: c.replace})
+		if err != nil {
+			t.Fatalf("ParseCSRWith %s: %v", c.beside, err)
+		}
+		expect.Equal(t, "the names with "+c.beside, csr.Names, typedNames(c.names))
+		expect.Equal(t, "the common name with "+c.beside, csr.Subject.CommonName, c.cn)
+	}
+}
+
+func TestRequestedNamesIncludeThoseBesideTheCSR(t *testing.T) {
+	got, err := certprofile.RequestedWith(requestNamed("one", "two"), certprofile.Beside{Names: typedNames("b.lab")})
+	expect.Outcome(t, "RequestedWith", err, "")
+	expect.Equal(t, "what was requested", got, []string{"CN=two,CN=one", "dns:a.lab", "dns:b.lab"})
+
+	_, err = certprofile.RequestedWith(requestFor(), certprofile.Beside{ReplaceNames: true})
+	expect.Error(t, "replacing the names with none", err, "give the names")
+}
+
+func TestMailboxInTheSubjectBecomesAName(t *testing.T) {
+	p := serverProfile(t, `"names": {"kinds": ["dns", "email"]}, "subject": {"take": ["emailAddress"]}`)
+	parse := func(mailbox string) (*certprofile.CSR, error) {
+		der := requestWith(func(r *csrtest.Request) { r.Subject = must(dn.Name{{Type: dn.Email, Value: mailbox}}.DER()) })
+		return certprofile.ParseCSRWith(der, p, certprofile.Beside{Names: typedNames("b.lab")})
+	}
+
+	expect.Equal(t, "the names", must(parse("jane@a.lab")).Names, typedNames("a.lab b.lab jane@a.lab"))
+	_, err := parse("jane")
+	expect.Error(t, "a malformed mailbox", err, "csr.subject.emailAddress")
+}
+
+func TestRequiredCommonNameIsTheFirstNameThatFits(t *testing.T) {
+	p := serverProfile(t, `"subject": {"take": ["CN"], "require": ["CN"], "common_name": "any"}`)
+	expect.Equal(t, "the subject", dn.Text(must(p.SubjectOf(nil, typedNames(hostOfLength(64)+" a.lab")))), "CN="+hostOfLength(64))
+
+	_, err := p.SubjectOf(nil, typedNames(hostOfLength(65)))
+	expect.Error(t, "a name that is too long", err, "cannot stand in for it")
+	_, err = p.SubjectOf(nil, nil)
+	expect.Error(t, "no name", err, "needs CN in the subject")
+}
+
+func TestSubjectIsSortedUnlessItHasManyUnits(t *testing.T) {
+	p := serverProfile(t, `"subject": {"take": ["O", "OU"]}`)
+	withUnits := func(n int) (name dn.Name) {
+		for i := range n {
+			name = append(name, dn.Attribute{Type: "OU", Value: fmt.Sprint(i)})
+		}
+		return append(name, dn.Attribute{Type: "O", Value: "Lab"})
+	}
+
+	for units, first := range map[int]string{4: "O", 5: "OU"} {
+		subject := must(dn.FromDER(must(p.SubjectOf(withUnits(units), nil))))
+		expect.Equal(t, fmt.Sprintf("the first attribute with %d units", units), subject[0].Type, first)
+	}
+	expect.Boundary(t, "the number of attributes", 32, 33, func(n int) error {
+		_, err := p.SubjectOf(withUnits(n-1), nil)
+		return err
+	})
+}
+
+func TestTemplateIsLimitedInSize(t *testing.T) {
+	expect.Boundary(t, "the template", 16<<10, 16<<10+1, func(n int) error {
+		return readProfile(`"template": "{}` + strings.Repeat(" ", n-2) + `"`)
+	})
+	expect.Boundary(t, "its output", 16<<10, 16<<10+1, func(n int) error {
+		return readProfile(fmt.Sprintf(`"template": %q`, fmt.Sprintf(`{}{{ printf "%%%ds" "" }}`, n-2)))
+	})
+
+	p := serverProfile(t, `"template": "{}"`)
+	expect.Boundary(t, "its input", san.MaxURI, san.MaxURI+1, func(n int) error {
+		_, _, err := p.ApplyTemplate(strings.Repeat("a", n), nil)
+		return err
+	})
+}
+
+func TestTemplateThatWritesAnInvalidProfileRefusesTheRequest(t *testing.T) {
+	p := serverProfile(t, fmt.Sprintf(`"template": %q`, `{"keyUsage": ["other"]}`))
+	_, _, err := p.ApplyTemplate("jane", nil)
+	expect.Error(t, "ApplyTemplate", err, "fails for this request: template: its output: key_usage")
 }

@@ -4,6 +4,9 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/json/v2"
+	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -75,4 +78,56 @@ func must[T any](v T, err error) T {
 		panic(err)
 	}
 	return v
+}
+
+func TestMalformedProfileIsRefusedWithItsReason(t *testing.T) {
+	const template = `"template": "{}", `
+	for members, reason := range map[string]string{
+		`"key_usage": ["other"]`:                             `"other"`,
+		`"subject": {"take": ["other"]}`:                     `subject: "other"`,
+		`"subject": {"require": ["other"]}`:                  `subject: "other"`,
+		`"subject": {"take": ["O"], "permit": ["other"]}`:    "other",
+		`"template": "{{"`:                                   "template: ",
+		template + `"ceiling": {"key_usage": ["other"]}`:     "ceiling.key_usage",
+		template + `"ceiling": {"ext_key_usage": ["other"]}`: "ceiling.ext_key_usage",
+		`"policies": [{"id": "1.2.0x"}]`:                     "is not an OID",
+	} {
+		expect.Error(t, members, readProfile(members), reason)
+	}
+}
+
+func TestMalformedNameRuleIsRefusedWithAnExample(t *testing.T) {
+	for rule, reason := range map[string]string{
+		"sid:x":       "write the SID",
+		"device:\x00": "write a device identifier",
+		"email:@":     "write a mailbox",
+		"uri::":       "write the beginning of a URI",
+		"ip:x":        "write a network",
+	} {
+		_, err := certprofile.ParseConstraints(nil, []string{rule})
+		expect.Error(t, rule, err, reason)
+	}
+}
+
+func TestShippedProfilesAreSortedByName(t *testing.T) {
+	var names []string
+	for _, p := range certprofile.Shipped() {
+		names = append(names, p.Name)
+	}
+	expect.Equal(t, "the names", names, slices.Sorted(maps.Keys(certprofile.ShippedProfiles())))
+}
+
+func TestSamplesHaveAPermittedNameOfEachKind(t *testing.T) {
+	p := serverProfile(t, `"names": {"kinds": ["dns", "ip"], "permit": ["dns:.lab"]}, "subject": {"common_name": "name"}`)
+
+	var got []string
+	for _, sample := range must(p.Samples()) {
+		got = append(got, fmt.Sprint(sample.Names, " ", sample.Subject.CommonName))
+	}
+	expect.Equal(t, "the samples", slices.Compact(got), []string{"[] sample", "[dns:sample.lab] sample.lab", "[ip:192.0.2.1] 192.0.2.1"})
+}
+
+func TestProfileWithoutKindsOfNamesNeedsNoName(t *testing.T) {
+	p := profileWith(t, `"key_usage": ["digitalSignature"], "subject": {"take": ["CN"]}`)
+	expect.Outcome(t, "CheckNamesOf", p.CheckNamesOf(nil), "")
 }

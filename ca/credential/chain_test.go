@@ -12,6 +12,7 @@ import (
 	"chancery/ca/credential"
 	"chancery/internal/refusal"
 	"chancery/test/kit/expect"
+	"chancery/test/kit/inject"
 )
 
 // renew records the renewal of a certificate at the API.
@@ -32,7 +33,7 @@ func (r *records) UnexpiredRenewals(context.Context) (links []ca.RenewalLink, er
 			links = append(links, ca.RenewalLink{Serial: serial, Ancestor: ancestor, Evidence: evidence})
 		}
 	}
-	return links, nil
+	return links, inject.Point("UnexpiredRenewals")
 }
 
 func (r *records) Issued(ctx context.Context, serials []string) (found []*ca.Certificate, err error) {

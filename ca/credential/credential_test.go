@@ -1,6 +1,7 @@
 package credential_test
 
 import (
+	"cmp"
 	"context"
 	"crypto"
 	"crypto/ed25519"
@@ -20,11 +21,13 @@ import (
 	"chancery/ca"
 	"chancery/ca/credential"
 	"chancery/internal/refusal"
+	"chancery/test/kit/inject"
 )
 
 var now = time.Date(2027, 1, 2, 3, 4, 5, 0, time.UTC)
 
-// records is an inventory in memory. The entry points that read a real one are tested in test/e2e.
+// records is an inventory in memory. The entry points that read a real one are tested in test/e2e. Each read
+// is an [inject.Point].
 type records struct {
 	t        *testing.T
 	all      []*ca.Certificate
@@ -67,6 +70,10 @@ func (r *records) issue(usage x509.ExtKeyUsage, requester string, facts ...strin
 }
 
 func (r *records) find(is func(*ca.Certificate) bool) (*ca.Certificate, error) {
+	if err := inject.Point("find"); err != nil {
+		return nil, err
+	}
+
 	at := slices.IndexFunc(r.all, is)
 	if at < 0 {
 		return nil, refusal.New(refusal.NotFound, "certificate", "there is none")
@@ -86,18 +93,18 @@ func (r *records) LiveEvidence(_ context.Context, c *ca.Certificate) (audit.Evid
 	if r.evidence[c.Serial] == nil {
 		return nil, audit.ErrNotFound
 	}
-	return r.evidence[c.Serial], nil
+	return r.evidence[c.Serial], inject.Point("LiveEvidence")
 }
 
 func (r *records) BlockedKey(_ context.Context, spki [32]byte, _ crypto.PublicKey) (*ca.BlockedKey, error) {
 	if !r.blocked[spki] {
-		return nil, audit.ErrNotFound
+		return nil, cmp.Or(inject.Point("BlockedKey"), audit.ErrNotFound)
 	}
 	return &ca.BlockedKey{Reason: "stolen", At: now}, nil
 }
 
 func (r *records) RevokedInChain(_ context.Context, first string) (string, error) {
-	return r.revokedChains[first], nil
+	return r.revokedChains[first], inject.Point("RevokedInChain")
 }
 
 func (r *records) Creator(_ context.Context, c admin.Creator) (admin.Principal, error) {
@@ -105,7 +112,7 @@ func (r *records) Creator(_ context.Context, c admin.Creator) (admin.Principal, 
 	if r.requester == nil {
 		return admin.Principal{}, admin.ErrAccessEnded
 	}
-	return *r.requester, nil
+	return *r.requester, inject.Point("Creator")
 }
 
 func (r *records) revocations(context.Context, [32]byte, time.Time) (all []credential.Revocation, err error) {
@@ -114,7 +121,7 @@ func (r *records) revocations(context.Context, [32]byte, time.Time) (all []crede
 			all = append(all, credential.Revocation{Serial: []byte{byte(i + 1)}, Reason: c.Revoked.Reason})
 		}
 	}
-	return all, nil
+	return all, inject.Point("revocations")
 }
 
 func keyOf(t *testing.T, c *ca.Certificate) [32]byte {

@@ -3,6 +3,8 @@ package endpoint_test
 import (
 	"bytes"
 	"context"
+	"crypto/ed25519"
+	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -13,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"chancery/audit"
 	"chancery/ca/endpoint"
 	"chancery/internal/egress"
 	"chancery/test/kit/expect"
@@ -93,5 +96,43 @@ func TestCheck(t *testing.T) {
 		if err != nil || found[0].Status != want {
 			t.Errorf("want %s: %v, %v", want, found, err)
 		}
+	}
+}
+
+func TestListIsLimited(t *testing.T) {
+	expect.Boundary(t, "the number of endpoints", endpoint.MaxListed, endpoint.MaxListed+1, func(n int) error {
+		var text []byte
+		for port := range n {
+			text = fmt.Appendf(text, "a.test:%d\n", port+1)
+		}
+		_, err := endpoint.Parse(text)
+		return err
+	})
+}
+
+func TestReplaceRecordsWhoListedHowMany(t *testing.T) {
+	entry, _ := endpoint.Replace(make([]endpoint.Endpoint, 3), "officer:ada", time.Now())
+	leaf := audit.Leaf{Fields: entry.Fields.Sorted()}
+	requester, _ := leaf.Get(audit.TagRequester)
+	count, _ := leaf.Uint(audit.TagCount)
+
+	expect.Equal(t, "the requester", string(requester), "officer:ada")
+	expect.Equal(t, "the count", count, 3)
+}
+
+func TestFindingsBeginWithTheEarliestExpiry(t *testing.T) {
+	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	var results []endpoint.Result
+	for _, year := range []int{2032, 2030, 2031} {
+		template := &x509.Certificate{NotAfter: time.Date(year, 1, 1, 0, 0, 0, 0, time.UTC)}
+		der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+		expect.Outcome(t, "CreateCertificate", err, "")
+		results = append(results, endpoint.Result{DER: der})
+	}
+
+	found, err := endpoint.Assess(results, time.Now(), nil, func(*x509.Certificate) (none endpoint.Record, _ error) { return none, nil })
+	expect.Outcome(t, "Assess", err, "")
+	for i, finding := range found {
+		expect.Equal(t, fmt.Sprint("the expiry of finding ", i), finding.Certificate.NotAfter.Year(), 2030+i)
 	}
 }
