@@ -74,6 +74,7 @@ func TestReadRefusesInconsistentFilesWithValidDigests(t *testing.T) {
 	}{
 		"unchanged":         {evidenceFile, nil, ""},
 		"truncated":         {evidenceFile, []byte{0}, "it is truncated"},
+		"malformed order":   {ordersFile, []byte("x"), "invalid character"},
 		"other certificate": {certificatesFile, encodeIndexed([]Indexed{{Index: 2}}), "lists other certificates"},
 		"other index":       {usesFile, make([]byte, 16), "does not follow from the entries"},
 		"malformed entry":   {entries, encodeBundle(make([][]byte, audit.TileWidth)), "invalid leaf"},
@@ -120,4 +121,11 @@ func TestParseRecordRefusesInvalidRangesAndFolders(t *testing.T) {
 		_, err := ParseRecord([]byte(strings.Replace(valid, c.old, c.changed, 1)))
 		expect.ErrorIs(t, name, err, c.want)
 	}
+}
+
+func TestReadRefusesAFileThatIsNotListed(t *testing.T) {
+	files := validFiles(t)
+	delete(files, evidenceFile)
+	_, err := New(files).Read(t.Context(), files.record())
+	expect.Error(t, "Read", err, "it does not list "+evidenceFile)
 }

@@ -2,6 +2,7 @@ package archive_test
 
 import (
 	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -30,4 +31,13 @@ func TestFolderIsNotCreated(t *testing.T) {
 	for _, name := range []string{"file", "a/b/file"} {
 		expect.Error(t, "Put of "+name, unavailable.Put(t.Context(), name, nil), "does not exist; create or mount it")
 	}
+}
+
+func TestFolderReportsMissingFilesAndFolders(t *testing.T) {
+	dir := archive.Folder(t.TempDir())
+	_, err := dir.Get(t.Context(), "file")
+	expect.ErrorIs(t, "Get of a missing file", err, fs.ErrNotExist)
+
+	expect.Outcome(t, "Put", dir.Put(t.Context(), "file", nil), "")
+	expect.Error(t, "Put below a file", dir.Put(t.Context(), "file/a/b", nil), "mkdir")
 }

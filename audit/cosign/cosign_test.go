@@ -43,12 +43,20 @@ func TestParseKeyRefusesDamagedKeys(t *testing.T) {
 
 func TestQuorumNeedsDistinctWitnesses(t *testing.T) {
 	both := []string{one.Key(), two.Key()}
+	var sixteen []string
+	for n := range cosign.MaxWitnesses {
+		sixteen = append(sixteen, fakewitness.New(fmt.Sprint(n, ".example")).Key())
+	}
+
 	for name, c := range map[string]struct {
 		keys   []string
 		need   int
 		reason string
 	}{
 		"2 of 2":   {both, 2, ""},
+		"1 of 2":   {both, 1, ""},
+		"damaged":  {[]string{"name"}, 1, "witnesses[0]: it must have the form"},
+		"sixteen":  {sixteen, 1, ""},
 		"0 of 2":   {both, 0, "between 1 and the number"},
 		"3 of 2":   {both, 3, "between 1 and the number"},
 		"none":     {nil, 1, "1 to 16 witnesses"},
@@ -87,7 +95,9 @@ func TestQuorumCountsOnlyFreshCosignaturesOfTheEntry(t *testing.T) {
 		"forged Ed25519": {[]string{second, text + "\n" + one.Cosign(other, now)}, "a false cosignature"},
 		"forged ML-DSA":  {[]string{first, text + "\n" + two.Cosign(other, now)}, "a false cosignature"},
 		"undated":        {[]string{first, seen(two, text, 0)}, "a false cosignature"},
-		"after 9999":     {[]string{first, seen(two, text, 1<<40)}, "a false cosignature"},
+		"end of 9999":    {[]string{first, seen(two, text, 253_402_300_799)}, ""},
+		"after 9999":     {[]string{first, seen(two, text, 253_402_300_800)}, "a false cosignature"},
+		"no checkpoint":  {[]string{seen(one, "text\n", now)}, "a false cosignature"},
 		"old":            {[]string{first, seen(two, text, now-1)}, "too old"},
 		"one of two old": {[]string{first + two.Cosign(text, now-1)}, "1 of its witnesses"},
 		"other log":      {[]string{first, seen(two, checkpoint("other", "entry"), now)}, "is of the log"},
