@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"chancery/hsmstore/protocol"
@@ -64,4 +66,51 @@ func TestAlarmsOutlastTheirAcknowledgementAndAFlood(t *testing.T) {
 	expect.ErrorIs(t, "Read", err, nil)
 	expect.Equal(t, "the refusals and the alarms", []uint64{r.Count, r.AlarmCount()}, []uint64{0, maxListed + 1})
 	expect.Equal(t, "the last alarm", r.History[maxHistory-1].Kind, "missing")
+}
+
+// logOf returns what a function writes to standard error.
+func logOf(t *testing.T, write func()) string {
+	file, err := os.Create(filepath.Join(t.TempDir(), "stderr"))
+	expect.ErrorIs(t, "creating the log", err, nil)
+	defer file.Close()
+
+	defer func(original *os.File) { os.Stderr = original }(os.Stderr)
+	os.Stderr = file
+	write()
+
+	text, err := os.ReadFile(file.Name())
+	expect.ErrorIs(t, "reading the log", err, nil)
+	return string(text)
+}
+
+func TestRepeatedRefusalIsLoggedAtEachPowerOfTwo(t *testing.T) {
+	folder := protocol.SignerFolder(t.TempDir())
+	expect.ErrorIs(t, "Create", folder.Create(), nil)
+
+	log := logOf(t, func() {
+		for range 5 {
+			Report(folder, "alpha", "why")
+		}
+	})
+	const line = `ALARM: the signer refused the server: hsm="alpha" reason="why" count=%d` + "\n"
+	expect.Equal(t, "the log", log, fmt.Sprintf(line+line+line, 1, 2, 4))
+}
+
+func TestUnusableRecordIsNeitherReplacedNorAcknowledged(t *testing.T) {
+	folder := protocol.SignerFolder(t.TempDir())
+	report := func() { Report(folder, "alpha", "why") }
+
+	_, err := Acknowledge(folder)
+	expect.Error(t, "Acknowledge without the lock", err, "locking refusals")
+	expect.Contains(t, "the log without the lock", logOf(t, report), "could not be recorded: locking refusals")
+
+	expect.ErrorIs(t, "damaging the record", errors.Join(folder.Create(), os.WriteFile(path(folder), []byte("{"), 0o600)), nil)
+	expect.Contains(t, "the log with a damaged record", logOf(t, report), "could not be recorded: reading")
+	_, err = Acknowledge(folder)
+	expect.Error(t, "Acknowledge of a damaged record", err, "reading the signer's refusals")
+
+	expect.ErrorIs(t, "obstructing the mark", errors.Join(os.Remove(path(folder)), os.Mkdir(lostMark(folder), 0o700)), nil)
+	logOf(t, report)
+	_, err = Acknowledge(folder)
+	expect.ErrorIs(t, "Acknowledge with a mark that cannot be emptied", err, syscall.EISDIR)
 }

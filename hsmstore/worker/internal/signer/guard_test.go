@@ -33,7 +33,8 @@ func guardedWorker(t *testing.T) *worker {
 
 	w := &worker{child: &child.Process{Setup: setup}, account: setup.Account(), serial: "17"}
 	check(t, w.openJournal(setup))
-	t.Cleanup(func() { w.journal.f.Close() })
+	opened := w.journal
+	t.Cleanup(func() { opened.f.Close() })
 	return w
 }
 
@@ -83,7 +84,9 @@ func workerWithToken(t *testing.T) *worker {
 	tier.Real(t)
 	module, session := tokentest.New(t)
 	w := guardedWorker(t)
-	w.token = &token.Token{Module: module, Session: session}
+	info, err := module.GetSessionInfo(session)
+	check(t, err)
+	w.token = &token.Token{Module: module, Session: session, Slot: info.SlotID}
 	return w
 }
 
