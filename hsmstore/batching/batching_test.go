@@ -19,6 +19,7 @@ import (
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/hsmstore/protocol/rates"
 	"chancery/hsmstore/worker"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
 
@@ -210,4 +211,32 @@ func TestBadMessageIsNotQueued(t *testing.T) {
 	if !errors.Is(err, hsmstore.ErrRefused) {
 		t.Errorf("got %v, want ErrRefused", err)
 	}
+}
+
+func TestFailureOfASingleUseIsReturned(t *testing.T) {
+	lane, db := newLane(t)
+	broken := errors.New("broken")
+	breakLedger := func(answer []byte) ([]byte, error) {
+		db.FailWith(broken)
+		return answer, nil
+	}
+	do := func(alone *hsmstore.SignRequest, finish func([]byte) ([]byte, error)) error {
+		use := numbered(1)[0]
+		use.Alone = alone
+		use.Finish = finish
+		_, err := new(batching.Batcher).DoTogether(t.Context(), lane, []batching.Use{use})
+		return err
+	}
+
+	expect.ErrorIs(t, "another operation", do(&hsmstore.SignRequest{Op: audit.OpKeyProof}, nil), hsmstore.ErrRefused)
+	expect.ErrorIs(t, "a failure to finish", do(nil, func([]byte) ([]byte, error) { return nil, broken }), broken)
+	expect.Error(t, "a failure to record the result", do(nil, breakLedger), broken.Error())
+}
+
+func TestAtMost32UsesComeTogether(t *testing.T) {
+	lane, _ := newLane(t)
+	expect.Boundary(t, "the uses", 32, 33, func(n int) error {
+		_, err := new(batching.Batcher).DoTogether(t.Context(), lane, numbered(n))
+		return err
+	})
 }

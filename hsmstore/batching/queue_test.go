@@ -1,11 +1,15 @@
 package batching
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"chancery/audit"
+	"chancery/test/kit/expect"
 )
 
 func queueOf(n int, use Use) *queue {
@@ -77,4 +81,21 @@ func TestIdleLaneIsClosed(t *testing.T) {
 			t.Errorf("a batch of %d and %d lanes, want %d of each", len(batch), len(g.queues), want)
 		}
 	}
+}
+
+func TestLingeringLastsOnlyWhileUsesAreExpected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for expected, want := range map[int]time.Duration{2: 0, 3: 2 * lingerPerUse, 64: 30 * time.Millisecond} {
+			q := queueOf(2, Use{})
+			q.pacing = pacingOf(audit.OpDigest)
+			g := &Batcher{}
+
+			began := time.Now()
+			g.linger(q, expected, time.NewTimer(time.Hour))
+			expect.Equal(t, fmt.Sprint("the wait for ", expected), time.Since(began), want)
+
+			g.nextBatch(Lane{}, q)
+			expect.Equal(t, "the uses that are expected afterwards", q.expected, 0)
+		}
+	})
 }

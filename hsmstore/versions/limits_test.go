@@ -1,11 +1,16 @@
 package versions_test
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"chancery/admin/policy"
+	"chancery/audit"
+	"chancery/hsmstore"
 	"chancery/hsmstore/versions"
+	"chancery/test/kit/expect"
 )
 
 func TestScheduleIsValidUpToEachLimit(t *testing.T) {
@@ -50,4 +55,39 @@ func TestEachPreparedVersionHasItsStart(t *testing.T) {
 			t.Errorf("Start(%d) = %v, want %v", version, got, want)
 		}
 	}
+}
+
+// emptyCluster has no key, and notes for which it was asked.
+type emptyCluster struct{ asked []string }
+
+func (c *emptyCluster) Key(string) (*hsmstore.Key, error) { return nil, hsmstore.ErrNoKey }
+
+func (c *emptyCluster) KeyInAnyState(name string) (*hsmstore.Key, error) {
+	c.asked = append(c.asked, name)
+	return nil, hsmstore.ErrNoKey
+}
+
+func TestFindSaysWhyNoVersionSigns(t *testing.T) {
+	for schedule, c := range map[string]struct {
+		reason string
+		asked  []string
+	}{
+		`{"versions": 0}`:                      {"cannot read the versions", nil},
+		`{"versions": 2, "oldest_version": 1}`: {hsmstore.ErrNoKey.Error(), []string{"release", "release.v2"}},
+		`{"versions": 2, "oldest_version": 2}`: {"is retired", []string{"release", "release.v2"}},
+	} {
+		var cluster emptyCluster
+		set := policy.NewSet(policy.Document{Kind: versions.PolicyKind, Name: "release", JSON: []byte(schedule)})
+		_, err := versions.Find(&cluster, set, "release", time.Time{})
+
+		expect.Error(t, schedule, err, c.reason)
+		expect.Equal(t, "whether "+schedule+" is retired", strings.Contains(fmt.Sprint(err), "is retired"), c.reason == "is retired")
+		expect.Equal(t, "the keys that were looked for", cluster.asked, c.asked)
+	}
+}
+
+func TestNameWithAnUnreadableScheduleStaysAVersion(t *testing.T) {
+	set := policy.NewSet(policy.Document{Kind: versions.PolicyKind, Name: "release", JSON: []byte(`{"versions": 0}`)})
+	owner, _ := versions.Owner(set, "release.v2", audit.PurposeCode, "P-256")
+	expect.Equal(t, "the owner", owner, "release")
 }

@@ -133,3 +133,30 @@ func FuzzRead(f *testing.F) {
 		}
 	})
 }
+
+func TestNumbersAndAttemptsAreReadFromTheirFields(t *testing.T) {
+	var f audit.Fields
+	f.Uint64(audit.TagBatch, 1<<40)
+	f.Bytes(audit.TagAttempts, audit.EncodeAttempts([]audit.Attempt{{HSM: "alpha", Count: 2}, {HSM: "beta", Count: 3}}))
+	e, err := logentry.Read(encode(t, audit.OpOCSP, f))
+	expect.ErrorIs(t, "Read", err, nil)
+
+	expect.Equal(t, "Number", e.Number(logentry.TagBatch), 1<<40)
+	expect.Equal(t, "Attempts", e.Attempts(), 5)
+}
+
+func TestOnlyOperationsThatListUsesIgnoreTheSingleDigest(t *testing.T) {
+	for op, want := range map[uint16]int{logentry.OpSeal - 1: 32, logentry.OpSeal: 0, logentry.OpEnvelope: 0, logentry.OpEnvelope + 1: 32} {
+		e, err := logentry.Read(certificateIntent(t))
+		expect.ErrorIs(t, "Read", err, nil)
+
+		e.Op = op
+		digests, _ := e.Digests()
+		expect.Equal(t, fmt.Sprint("the bytes of the digests of operation ", op), len(digests), want)
+	}
+}
+
+func TestMalformedEntryZeroHasNoOrigin(t *testing.T) {
+	_, err := logentry.Origin(audit.LedgerID{}, nil)
+	expect.ErrorIs(t, "Origin", err, logentry.ErrMalformed)
+}

@@ -187,3 +187,13 @@ func TestOperationsAreThoseOfTheLedger(t *testing.T) {
 		}
 	}
 }
+
+func TestLimitsOfAnIntentsTime(t *testing.T) {
+	dated := func(offset time.Duration) error {
+		a := newAttempt()
+		a.intent.Time = now.Add(offset)
+		return a.check(a.evidence())
+	}
+	expect.Boundary(t, "the oldest", -15*time.Minute, -15*time.Minute-time.Second, dated)
+	expect.Boundary(t, "the newest", 5*time.Minute, 5*time.Minute+time.Second, dated)
+}
