@@ -12,6 +12,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/workload"
+	"chancery/audit"
 	"chancery/test/kit/expect"
 )
 
@@ -155,4 +156,47 @@ func TestLoginMustGiveEveryRoleOfItsToken(t *testing.T) {
 
 	content["r"] = append(content["r"].([]any), "registration-officer")
 	wantDenial(t, c, forge(c.Secret.Key, content), "login or role")
+}
+
+func TestRoleNeedsAValidNameAndValidGrants(t *testing.T) {
+	const login = `{"method": "jwt", "issuer": "https://ci.example", "roles": {%q: {"claims": {"sub": ["x"]}, "grants": [%q]}}}`
+	for _, c := range []struct {
+		role, grant, reason string
+		signs               bool
+	}{
+		{"a", "enroller", "", false},
+		{"a", "signer,key=release", "", true},
+		{"a/b", "enroller", "a/b", false},
+		{"a", "other", `"other" is not one of`, false},
+	} {
+		l, err := workload.ReadLogin("ci", fmt.Appendf(nil, login, c.role, c.grant))
+		expect.Outcome(t, c.role+" with "+c.grant, err, c.reason)
+		expect.Equal(t, "IsForSigningJobs with "+c.grant, err == nil && l.IsForSigningJobs(), c.signs)
+	}
+}
+
+// lastEntry remembers what was appended last.
+type lastEntry struct {
+	workload.Ledger
+	fields map[audit.Tag]string
+}
+
+func (l *lastEntry) Append(ctx context.Context, e audit.Entry, changes ...audit.RowChange) (audit.Appended, error) {
+	l.fields = map[audit.Tag]string{}
+	for _, field := range e.Fields {
+		l.fields[field.Tag] = string(field.Value)
+	}
+	return l.Ledger.Append(ctx, e, changes...)
+}
+
+func TestRevokeScopeRecordsWhoRevokedWhatAndWhy(t *testing.T) {
+	cfg := newCluster(t).Config
+	ledger := &lastEntry{Ledger: cfg.Ledger}
+	cfg.Ledger = ledger
+
+	err := workload.New(cfg).RevokeScope(t.Context(), admin.Principal{Kind: admin.ByOfficer, Name: "ada"}, "login:k8s", "leaked")
+	expect.Outcome(t, "RevokeScope", err, "")
+	expect.Equal(t, "the entry", ledger.fields, map[audit.Tag]string{
+		audit.TagRequester: "officer:ada", audit.TagOutcome: "tokens-revoked", audit.TagReason: "login:k8s: leaked",
+	})
 }

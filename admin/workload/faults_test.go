@@ -2,6 +2,7 @@ package workload_test
 
 import (
 	"context"
+	"crypto/x509"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"chancery/test/fake/stub"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/inject"
+	"chancery/test/kit/logintest"
 )
 
 // faultyStorage can fail to read the states of tokens.
@@ -23,17 +25,43 @@ func (s faultyStorage) States(ctx context.Context, ids []string) (map[string]wor
 	return s.Storage.States(ctx, ids)
 }
 
-func TestTokensReportEachFault(t *testing.T) {
-	c := newCluster(t)
-	ctx := inject.Ledger(t.Context())
+// faultyAccounts can fail to read service accounts.
+type faultyAccounts struct{ logintest.Accounts }
 
+func (a faultyAccounts) ByToken(ctx context.Context, token string) (admin.Principal, error) {
+	if err := inject.Point("reading an account"); err != nil {
+		return admin.Principal{}, err
+	}
+	return a.Accounts.ByToken(ctx, token)
+}
+
+func (a faultyAccounts) ByID(ctx context.Context, id string) (admin.Principal, error) {
+	return a.ByToken(ctx, id)
+}
+
+func (faultyAccounts) List(context.Context) ([]admin.ServiceAccount, error) {
+	return []admin.ServiceAccount{{Name: "app"}}, inject.Point("listing accounts")
+}
+
+// faultyService returns a second node, each of whose reads is an [inject.Point].
+func (c *cluster) faultyService() *workload.Service {
 	cfg := c.Config
+	cfg.ServiceAccounts = faultyAccounts{c.Accounts}
+	cfg.AdminToken = func(token string) bool { return token == "admin" }
+	cfg.TokenOver = func(context.Context) (bool, error) { return false, inject.Point("reading the admin token's state") }
+	cfg.Trusted = func(context.Context, []byte) (bool, error) { return true, inject.Point("reading a certificate") }
 	cfg.Storage = faultyStorage{cfg.Storage}
 	cfg.Secret = func(context.Context) (workload.Secret, error) { return c.Secret, inject.Point("reading the secret") }
 	cfg.Policies = stub.Policies(func(ctx context.Context) (*policy.Set, error) {
 		return must(c.Config.Policies.InForce(ctx)), inject.Point("reading the policies")
 	})
-	service := workload.New(cfg)
+	return workload.New(cfg)
+}
+
+func TestTokensReportEachFault(t *testing.T) {
+	c := newCluster(t)
+	ctx := inject.Ledger(t.Context())
+	service := c.faultyService()
 
 	var token *workload.Token
 	eachFault := func(what string, operation func() (*workload.Token, error)) {
@@ -100,4 +128,45 @@ func TestTokenLimits(t *testing.T) {
 		})
 	}
 	expect.Equal(t, "whether a token is renewable if ttl is max_ttl", must(logInWith(`"ttl": "1h", "max_ttl": "1h"`)).Renewable, false)
+}
+
+func errorOf[T any](_ T, err error) error { return err }
+
+func TestEveryKindOfLoginReportsEachFault(t *testing.T) {
+	c := newCluster(t)
+	ctx := inject.Ledger(t.Context())
+	service := c.faultyService()
+	eachFault := func(what string, operation func() error) {
+		t.Helper()
+		expect.Outcome(t, what, inject.EachFault(t, what, operation), "")
+	}
+
+	pod := must(c.logIn()).Principal
+	for what, origin := range map[string]admin.Origin{"Creator": pod.Origin(), "Creator by its name": {}} {
+		eachFault(what, func() error {
+			return errorOf(service.Creator(ctx, admin.Creator{Requester: pod.Requester(), Origin: origin}))
+		})
+	}
+	eachFault("Failures", func() error { return errorOf(service.Failures(ctx)) })
+	eachFault("Record", func() error { return errorOf(service.Record(ctx, workload.Refusal{})) })
+
+	expires := time.Now().Add(time.Hour)
+	c.Accounts["secret"] = admin.Principal{Kind: admin.ByServiceAccount, Name: "app", Credential: "secret", Expires: expires}
+	for _, token := range []string{"admin", "secret"} {
+		eachFault("Authenticate with "+token, func() error { return errorOf(service.Authenticate(ctx, token)) })
+	}
+	eachFault("AppRole", func() error {
+		return errorOf(service.LogIn(ctx, "approle", workload.Proof{RoleID: "app", SecretID: "secret"}))
+	})
+
+	job(c.issuer)
+	c.issuer.Claims["repository_id"] = "17"
+	c.SetLogins(map[string]string{"cert": `{"method": "cert"}`, "app": signingLogin(c.issuer, "example/app")})
+	eachFault("Exchange", func() error { return errorOf(service.Exchange(ctx, c.issuer.Token(), "")) })
+
+	client := func() (admin.Principal, *x509.Certificate, error) {
+		return c.Accounts["secret"], &x509.Certificate{Raw: []byte{1}, NotAfter: expires}, inject.Point("reading the client")
+	}
+	eachFault("LogIn by certificate", func() error { return errorOf(service.LogIn(ctx, "cert", workload.Proof{Client: client})) })
+	eachFault("RevokeScope", func() error { return service.RevokeScope(ctx, pod, "machine:app", "leaked") })
 }

@@ -2,8 +2,12 @@ package activity_test
 
 import (
 	"context"
+	"fmt"
+	"log/slog"
 	"slices"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"chancery/audit"
@@ -162,4 +166,50 @@ func TestReportLeavesOutMoreThanOneStepOfEntries(t *testing.T) {
 			t.Errorf("Report over %d entries leaves out %d, %v; want %d", size, report.Uncounted, err, want)
 		}
 	}
+}
+
+func TestUsesOfABatchAreSummedByRequesterAndAction(t *testing.T) {
+	use := audit.Use{Action: "decrypt", Requester: "app", Subject: key[:]}
+	uses := audit.Uses{List: []audit.Use{use, use, use}}
+	fields, _ := uses.Encode()
+	intent := audit.Leaf{Kind: audit.KindIntent, Op: audit.OpDecrypt, Time: endOfMarch, Fields: fields.Sorted()}
+	done := audit.Leaf{Kind: audit.KindDone, Fields: []audit.Field{{Tag: audit.TagWithheld, Value: []byte{2}}}}
+
+	expect.Equal(t, "UsesOf", activity.UsesOf(intent, done), []activity.Use{
+		{Requester: "app", Action: "decrypt", Count: 2, First: endOfMarch, Last: endOfMarch},
+		{Requester: "app", Action: activity.Refused, Count: 1, First: endOfMarch, Last: endOfMarch},
+	})
+}
+
+func TestReportListsTheBusiestRequesterFirst(t *testing.T) {
+	log := &memoryLog{}
+	for n := range 12 {
+		for range n + 1 {
+			log.sign(t, fmt.Sprint(n), endOfMarch, audit.KindDone)
+		}
+	}
+
+	report, err := log.counter().Report(t.Context(), [][32]byte{key}, activity.Period{To: activity.DayOf(endOfMarch)})
+	expect.Outcome(t, "Report", err, "")
+	var counts []uint64
+	for _, use := range report.Uses {
+		counts = append(counts, use.Count)
+	}
+	expect.Equal(t, "the counts", counts, []uint64{12, 11, 10, 9, 8, 7, 6, 5, 4, 3, 2, 1})
+}
+
+func TestRunWarnsOnceAMinuteWhileItCannotWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := &memoryLog{}
+		log.fillTo(t, 256)
+		var logged strings.Builder
+		counter := log.counter()
+		counter.Log = slog.New(slog.NewTextHandler(&logged, nil))
+		counter.Write = func(context.Context, ...audit.RowChange) error { return inject.ErrInjected }
+
+		ctx, cancel := context.WithTimeout(t.Context(), 150*time.Second)
+		defer cancel()
+		expect.Outcome(t, "Run", counter.Run(ctx), "")
+		expect.Equal(t, "the warnings in 150 seconds", strings.Count(logged.String(), "could not be counted"), 3)
+	})
 }

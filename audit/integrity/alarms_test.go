@@ -3,6 +3,7 @@ package integrity
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -166,26 +167,89 @@ type unreachable struct{}
 
 func (unreachable) Snapshot(context.Context, func(Source) error) error { return inject.ErrInjected }
 
+// withoutCRLs is a database whose entries can be read, but not its CRLs.
+type withoutCRLs struct{ *testLog }
+
+func (w withoutCRLs) Snapshot(_ context.Context, fn func(Source) error) error {
+	src := w.source()
+	src.Revocations = w
+	return fn(src)
+}
+
+func (withoutCRLs) CRLRows(context.Context, func(CRLRow) error) error { return inject.ErrInjected }
+
 func TestSweeperReportsALongOutageUntilItEnds(t *testing.T) {
+	for name, c := range map[string]struct {
+		job     func(*Sweeper, context.Context)
+		failing func(*testLog) Snapshotter
+	}{
+		"a step of the round":  {(*Sweeper).advanceRound, func(*testLog) Snapshotter { return unreachable{} }},
+		"the end of the round": {(*Sweeper).advanceRound, func(l *testLog) Snapshotter { return withoutCRLs{l} }},
+		"the periodic check":   {(*Sweeper).checkCurrent, func(l *testLog) Snapshotter { return withoutCRLs{l} }},
+	} {
+		l := newLog(t)
+		l.begin()
+		s := l.sweeper()
+		s.src = c.failing(l)
+
+		for _, after := range []time.Duration{0, unreadFor - 1} {
+			l.now = today.Add(after)
+			c.job(s, t.Context())
+		}
+		expect.Equal(t, name+": the alarms of a short outage", alarmsAbout(s, "sweep"), nil)
+
+		l.now = today.Add(unreadFor)
+		c.job(s, t.Context())
+		want := "the promises have not been checked since 2030-01-01T12:00:00Z: the audit log cannot be read"
+		expect.Equal(t, name+": the alarms of a long outage", alarmsAbout(s, "sweep"), []string{want})
+
+		s.src = l
+		c.job(s, t.Context())
+		expect.Equal(t, name+": the alarms afterwards", alarmsAbout(s, "sweep"), nil)
+	}
+}
+
+func TestRoundIsOverdueAfterThreeTimesItsLimit(t *testing.T) {
 	l := newLog(t)
 	l.begin()
 	s := l.sweeper()
-	s.src = unreachable{}
+	s.opt.Round = time.Minute
 
-	for _, after := range []time.Duration{0, unreadFor - 1} {
-		l.now = today.Add(after)
-		s.advanceRound(t.Context())
+	for alarms, after := range []time.Duration{3*time.Minute - 1, 1} {
+		s.advanceFront(t.Context())
+		l.now = l.now.Add(after)
+		s.advanceFront(t.Context())
+		expect.Equal(t, "the number of alarms", len(alarmsAbout(s, "sweep")), alarms)
 	}
-	expect.Equal(t, "the alarms of a short outage", alarmsAbout(s, "sweep"), nil)
+}
 
-	l.now = today.Add(unreadFor)
-	s.advanceRound(t.Context())
-	want := "the promises have not been checked since 2030-01-01T12:00:00Z: the audit log cannot be read"
-	expect.Equal(t, "the alarms of a long outage", alarmsAbout(s, "sweep"), []string{want})
+func TestSweeperStopsReadingWhenItIsCancelledOrTheLogIsClosed(t *testing.T) {
+	l := newLog(t)
+	l.begin()
+	cancelled, cancel := context.WithCancel(t.Context())
+	cancel()
+	expect.Equal(t, "whether a cancelled sweeper reaches the head", l.sweeper().advanceFront(cancelled), false)
 
-	s.src = l
-	s.advanceRound(t.Context())
-	expect.Equal(t, "the alarms afterwards", alarmsAbout(s, "sweep"), nil)
+	s := l.sweeper()
+	s.ledger.Halt(inject.ErrInjected)
+	expect.Equal(t, "whether it reaches the head of a closed log", s.advanceFront(t.Context()), false)
+}
+
+func TestAlarmsAboutOpenIntentsAreSorted(t *testing.T) {
+	l := newLog(t)
+	l.begin()
+	l.fillTo(10)
+	var want []string
+	for range 20 {
+		want = append(want, fmt.Sprintf("entry %d: the intent is open and nothing closes it", l.intent("", audit.OpCMS, nil)))
+	}
+
+	s := l.sweeper()
+	for _, after := range []time.Duration{openOther, openOther + openMore} {
+		l.now = today.Add(after)
+		s.checkCurrent(t.Context())
+	}
+	expect.Equal(t, "the alarms", alarmsAbout(s, "P1"), want)
 }
 
 func TestViolationClosesTheLogWithOneAlarm(t *testing.T) {

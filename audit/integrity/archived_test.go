@@ -99,8 +99,9 @@ func TestChangedRowsOfArchivedEntriesAreReported(t *testing.T) {
 
 func TestChangedArchiveFilesAreReported(t *testing.T) {
 	checkTampering(t, byCommand, archivedLog, map[string]tampering{
-		"entry":   then("does not hash to the tree", func(l *testLog) { l.contents[0].Leaves[9] = l.leaves[1].Bytes }),
-		"summary": then("not what the archive has", func(l *testLog) { l.segments[0].Summary.Nodes = nil }),
+		"certificate": then("that it records is missing", func(l *testLog) { l.contents[0].Certificates[1].DER = nil }),
+		"entry":       then("does not hash to the tree", func(l *testLog) { l.contents[0].Leaves[9] = l.leaves[1].Bytes }),
+		"summary":     then("not what the archive has", func(l *testLog) { l.segments[0].Summary.Nodes = nil }),
 		"checkpoint": then("a checkpoint of other entries", func(l *testLog) {
 			c := l.fillSegment()
 			c.Checkpoints[0] = l.signedBy(testKey, audit.Head{Size: c.To()}).note

@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/asn1"
+	"fmt"
 	"math/big"
 	"testing"
 	"time"
@@ -165,4 +166,11 @@ func TestCRLIsJudgedByTheEntriesThatItCovers(t *testing.T) {
 		expect.Equal(t, name+": the fault", cmp.Or(wrong, &audit.Violation{}).What, c.wrong)
 		expect.Equal(t, name+": revocations for the next CRL", len(missing), c.missing)
 	}
+}
+
+func TestCRLOfAShardMustNameIt(t *testing.T) {
+	r := newRows()
+	wrong, _, err := r.compareCRL(t.Context(), newLog(t).source(), crlKey{shard: 1}, must(x509.ParseRevocationList(crlOf())), recordedCRL{})
+	expect.Outcome(t, "compareCRL", err, "")
+	expect.Contains(t, "the fault", fmt.Sprint(wrong), "does not say which certificates it is for")
 }

@@ -181,9 +181,13 @@ func (l *testLog) fillTo(size uint64) {
 
 // signedBy returns a checkpoint whose signature has the ID of the log's key, whichever key made it.
 func (l *testLog) signedBy(key ed25519.PrivateKey, head audit.Head) checkpointRow {
+	return l.signedAs(testSPKI, key, head)
+}
+
+func (l *testLog) signedAs(spki []byte, key ed25519.PrivateKey, head audit.Head) checkpointRow {
 	origin := audit.Origin("ca.example", l.id)
 	body := head.Body(origin)
-	id := must(audit.NoteVerifier(origin, testSPKI)).KeyHash()
+	id := must(audit.NoteVerifier(origin, spki)).KeyHash()
 	signature := append(binary.BigEndian.AppendUint32(nil, id), ed25519.Sign(key, body)...)
 	return checkpointRow{head.Size, string(body), fmt.Sprintf("%s\n— %s %s\n", body, origin, base64.StdEncoding.EncodeToString(signature))}
 }

@@ -78,3 +78,19 @@ func TestChangedPolicyRowsAreReported(t *testing.T) {
 		"deleted": then("has 0 policies in force", func(l *testLog) { l.policies = nil }),
 	})
 }
+
+func TestRetiredPolicyHasNoRow(t *testing.T) {
+	scenario := func(l *testLog) {
+		const act = "policy signing k %s %x"
+		l.begin(fmt.Sprintf(act, "active", policyDigest("{}")), fmt.Sprintf(act, "retired", [32]byte{}))
+		l.setPolicy("{}")
+		l.granted("", audit.OpPolicy, tags{audit.TagPolicyKind: signingPolicy, audit.TagPolicyName: "k", audit.TagState: "retired"})
+		l.policies = nil
+	}
+
+	checkTampering(t, byBoth, scenario, map[string]tampering{
+		"still in force": then("other than the one the officers approved", func(l *testLog) {
+			l.policies = []PolicyRow{{Kind: signingPolicy, Name: "k", Digest: policyDigest("{}"), Leaf: 1}}
+		}),
+	})
+}

@@ -150,3 +150,50 @@ func TestUnapprovedReplacementsAreReported(t *testing.T) {
 		"invalid key":        then("its checkpoint key is invalid", func(l *testLog) { l.replaceHSMs([]byte("x")) }),
 	})
 }
+
+func TestRestoreTakesOverIssuersAndPolicies(t *testing.T) {
+	scenario := func(l *testLog) {
+		der := newLog(t).issue("", 1, true, nil).DER
+		l.changes = map[string]tags{"end": {
+			audit.TagIssuer: testIssuer, audit.TagArtefact: sha256.Sum256(der),
+			audit.TagPolicyKind: "profile", audit.TagPolicyName: "web", audit.TagSubject: otherHash,
+		}}
+		restoredLog(l)
+		l.issuers = []IssuerRow{{SPKI: testIssuer, DER: der}}
+		l.policies = []PolicyRow{{Kind: "profile", Name: "web", Digest: otherHash, Leaf: l.head.Size - 1}}
+	}
+
+	checkTampering(t, byBoth, scenario, map[string]tampering{
+		"policy deleted": then("has 0 policies in force", func(l *testLog) { l.policies = nil }),
+	})
+}
+
+// The signed approval of recoveredLog gives up the entries 1 to 8.
+func TestRecoveryExcusesOnlyTheAnchoredCheckpointsThatItGaveUp(t *testing.T) {
+	anchored := func(size uint64, reason string) tampering {
+		return then(reason, func(l *testLog) { l.anchor = l.signedBy(testKey, audit.Head{Size: size}).note + "\n" })
+	}
+
+	checkTampering(t, byCommand, recoveredLog, map[string]tampering{
+		"other entries": anchored(2, ""),
+		"last lost":     anchored(9, ""),
+		"later":         anchored(10, "entries were cut off"),
+		"not anchored":  then("do not hash to the checkpoint", func(l *testLog) { l.checkpoint(audit.Head{Size: 2}) }),
+	})
+}
+
+func TestReplacementGrantsItsActs(t *testing.T) {
+	l := newLog(t)
+	l.begin()
+	l.replaceHSMs(otherSPKI)
+	replacement := must(audit.DecodeLeaf(l.leaves[1].Bytes))
+	grant, _ := replacement.Hash(audit.TagGrant)
+	next := l.leaf("", audit.KindEvent, audit.OpConfig, tags{audit.TagGrant: grant})
+	l.append(next)
+	expect.Outcome(t, "Ledger", verifyOffline(l), "")
+
+	rules := NewRules(must(audit.DecodeLeaf(l.leaves[0].Bytes)))
+	expect.Error(t, "Admit before the replacement", rules.Admit(1, next), "was never made")
+	expect.Outcome(t, "Admit of the replacement", rules.Admit(1, replacement), "")
+	expect.Outcome(t, "Admit after it", rules.Admit(2, next), "")
+}

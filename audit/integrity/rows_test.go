@@ -103,3 +103,32 @@ func TestBriefCAIsConstrainedAndShortLived(t *testing.T) {
 		expect.Equal(t, "IsBriefCA, "+name, IsBriefCA(cert), c.want)
 	}
 }
+
+func TestAdoptedAndRenewedIssuersAreRecorded(t *testing.T) {
+	adopted := newLog(t).issue("", 1, true, nil).DER
+	renewed := newLog(t).issue("", 2, true, nil).DER
+	above := []byte("chain")
+	entry := func(der []byte) tags {
+		return tags{audit.TagIssuerName: "root", audit.TagIssuer: testIssuer, audit.TagArtefact: sha256.Sum256(der)}
+	}
+
+	scenario := func(l *testLog) {
+		l.begin(fmt.Sprintf("adopt-issuer root %x %x 7", testIssuer, sha256.Sum256(adopted)),
+			fmt.Sprintf("renew-issuer root %x %x", testIssuer, sha256.Sum256(renewed)))
+		l.granted("", audit.OpIssuerAdopt, entry(adopted).with(tags{audit.TagCRLNumber: 7, audit.TagChain: sha256.Sum256(above)}))
+		l.issuers = []IssuerRow{{Name: "root", SPKI: testIssuer, DER: adopted, CRLNumber: 7, Above: above}}
+	}
+	renew := func(l *testLog) {
+		l.granted("", audit.OpIssuerRenew, entry(renewed))
+		l.issuers[0].DER = renewed
+	}
+
+	checkTampering(t, byBoth, scenario, map[string]tampering{
+		"earlier CRL number":      then("the entries are at 7", func(l *testLog) { l.issuers[0].CRLNumber = 0 }),
+		"renewal keeps the chain": then("the certificates above issuer", renew),
+		"renewal": then("", func(l *testLog) {
+			renew(l)
+			l.issuers[0].Above = nil
+		}),
+	})
+}

@@ -92,3 +92,31 @@ func TestSweeperCountsTheSignaturesOfArchivedEntries(t *testing.T) {
 	compared := s.tally.Compare(SignatureCount{Token: "T1", Key: key, To: tomorrow}, noJournals{}, 0)
 	expect.Equal(t, "the signatures that the audit log accounts for", compared.Most, 2)
 }
+
+func TestEveryReaderOfTheLogCountsTheSameSignatures(t *testing.T) {
+	l := newLog(t)
+	l.begin()
+	intent := l.intent("", audit.OpCMS, tags{audit.TagKey: otherHash, audit.TagMaxAttempts: uint8(3)})
+	l.done("", audit.OpCMS, intent, tags{audit.TagAttempts: attemptsOf(2)})
+	s := l.sweeper()
+	s.advanceFront(t.Context())
+
+	count := SignatureCount{Token: "T1", Key: otherHash, To: tomorrow}
+	for name, tally := range map[string]*Tally{"the sweeper": s.tally, "ReadTally": must(ReadTally(t.Context(), l, l.head.Size))} {
+		expect.Equal(t, "the signatures that "+name+" accounts for", tally.Compare(count, noJournals{}, 0).Most, 2)
+	}
+}
+
+func TestSummaryVouchesWithTheFirstCheckpointOverANewKey(t *testing.T) {
+	l := newLog(t)
+	l.begin()
+	var notes []string
+	for _, op := range []audit.Op{audit.OpConfig, audit.OpKeyGenerate, audit.OpConfig, audit.OpConfig} {
+		notes = append(notes, l.signedBy(testKey, l.head).note)
+		l.event("", op, tags{audit.TagPurpose: audit.PurposeCheckpoint})
+	}
+
+	c := l.fillSegment()
+	c.Checkpoints = notes
+	expect.Equal(t, "the checkpoints", must(Summarize(c)).Vouching, []string{notes[0], notes[2]})
+}

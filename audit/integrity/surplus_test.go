@@ -225,3 +225,50 @@ func TestSurplusAlarmsAreSorted(t *testing.T) {
 		expect.Contains(t, "the alarm", alarm.What, fmt.Sprintf("on token %d:", 80+i))
 	}
 }
+
+// workerJournals are a number of journals that have five exempt signatures.
+type workerJournals struct {
+	noJournals
+	count int
+}
+
+func (w workerJournals) Exempt(string, [32]byte) (uint64, int) { return 5, w.count }
+
+func TestCheckpointKeyIsComparedOnlyWithTheJournalsOfAllNodes(t *testing.T) {
+	tally := NewTally()
+	tally.purposes[otherHash] = audit.PurposeCheckpoint
+	tally.nodes = map[string]bool{"a": true, "b": true}
+
+	for journals, want := range map[int]string{1: "not compared: 2 nodes have signed", 2: "1 were made outside it"} {
+		compared := tally.Compare(SignatureCount{Key: otherHash, Count: 6}, workerJournals{count: journals}, 0)
+		expect.Contains(t, fmt.Sprint("Compare with ", journals, " journals"), compared.String(), want)
+	}
+}
+
+func TestEventOfAnEncryptionKeyExplainsOneUseAtItsTime(t *testing.T) {
+	l := newLog(t)
+	l.begin()
+	l.event("", audit.OpKeyGenerate, tags{audit.TagKey: otherHash, audit.TagPurpose: audit.PurposeEncryption})
+	tally := must(ReadTally(t.Context(), l, l.head.Size))
+
+	for from, want := range map[time.Time]uint64{yesterday: 1, tomorrow: 0} {
+		compared := tally.Compare(SignatureCount{Token: "T1", Key: otherHash, From: from, To: nextYear}, noJournals{}, 0)
+		expect.Equal(t, "the uses since "+from.String(), compared.Most, want)
+	}
+}
+
+func TestSurplusAlarmEndsOnlyWhenItsCounterIsReset(t *testing.T) {
+	key := [32]byte{1}
+	tally := signed(key, today, 1)
+	w := newSurplusWatch()
+
+	for hour, step := range []struct {
+		count  uint64
+		from   time.Time
+		alarms int
+	}{{1, yesterday, 0}, {2, yesterday, 1}, {1, yesterday, 1}, {0, today, 0}} {
+		c := SignatureCount{Token: "T1", Key: key, Count: step.count, From: step.from, To: today.Add(time.Duration(hour+1) * time.Hour)}
+		alarms := w.alarms(tally, CountsReading{Counts: []SignatureCount{c}, WorkerJournals: noJournals{}})
+		expect.Equal(t, fmt.Sprint("the number of alarms after reading ", hour), len(alarms), step.alarms)
+	}
+}

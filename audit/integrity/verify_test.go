@@ -2,6 +2,8 @@ package integrity
 
 import (
 	"crypto/ed25519"
+	"crypto/sha256"
+	"crypto/x509"
 	"fmt"
 	"strings"
 	"testing"
@@ -206,6 +208,51 @@ func TestLogOfANewerVersionIsDeclinedUnlessItsTreeIsWrong(t *testing.T) {
 		l := newLog(t)
 		newerEntry(l)
 		change(l)
+		expect.Error(t, "Ledger", verifyOffline(l), reason)
+	}
+}
+
+func TestCheckpointNeedsAKeyThatAnEarlierCheckpointCovers(t *testing.T) {
+	scenario := func(l *testLog) {
+		l.begin()
+		l.request("generate-key late checkpoint", nil)
+		l.event("", audit.OpKeyGenerate, tags{
+			audit.TagGrant:   l.grant(l.approve("bob"), l.approve("carol")),
+			audit.TagKeyName: "late",
+			audit.TagPurpose: audit.PurposeCheckpoint,
+			audit.TagSPKI:    otherSPKI,
+			audit.TagKey:     sha256.Sum256(otherSPKI),
+		})
+		l.checkpoints = append(l.checkpoints, l.signedAs(otherSPKI, otherKey, l.head))
+	}
+
+	for _, isNewer := range []bool{false, true} {
+		l := newLog(t)
+		scenario(l)
+		if isNewer {
+			l.event("", 9999, nil)
+		}
+
+		const reason = "whose generation no earlier checkpoint covers"
+		expect.Error(t, "Ledger", verifyOffline(l), reason)
+		s := l.sweeper()
+		s.advanceFront(t.Context())
+		expect.Error(t, "the sweeper's front", s.ledger.Broken(), reason)
+	}
+}
+
+// A newer version may have introduced a key in the entry that cannot be read. The first checkpoint over that entry needs a known key.
+func TestOnlyTheFirstCheckpointOverANewerEntryNeedsAKnownKey(t *testing.T) {
+	for reason, signers := range map[string][]ed25519.PrivateKey{
+		"use the version of Chancery that wrote it": {testKey, testKey, otherKey},
+		"not signed by the audit log's key":         {testKey, otherKey, testKey},
+	} {
+		l := newLog(t)
+		l.begin()
+		for _, key := range signers {
+			l.checkpoints = append(l.checkpoints, l.signedAs(must(x509.MarshalPKIXPublicKey(key.Public())), key, l.head))
+			l.event("", 9999, nil)
+		}
 		expect.Error(t, "Ledger", verifyOffline(l), reason)
 	}
 }

@@ -3,7 +3,9 @@ package witness_test
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"maps"
 	"net/http"
@@ -13,6 +15,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/iotest"
 	"testing/synctest"
 	"time"
 
@@ -28,6 +31,8 @@ import (
 
 const origin = "ca.example/ledger/1"
 
+var errDatabase = errors.New("the database is unavailable")
+
 // memoryLog is a ledger with its storage.
 type memoryLog struct {
 	signer   note.Signer
@@ -39,6 +44,7 @@ type memoryLog struct {
 	hashes   []tlog.Hash
 	recovery uint64
 	notes    map[string]string
+	failing  string // the name of a method
 }
 
 func must[T any](v T, err error) T {
@@ -61,6 +67,14 @@ func (l *memoryLog) ReadHashes(indexes []int64) (out []tlog.Hash, _ error) {
 		out = append(out, l.hashes[i])
 	}
 	return out, nil
+}
+
+// failure returns errDatabase if a method is to fail.
+func (l *memoryLog) failure(method string) error {
+	if l.failing == method {
+		return errDatabase
+	}
+	return nil
 }
 
 func (l *memoryLog) change(do func()) {
@@ -96,12 +110,15 @@ func (l *memoryLog) Newest(context.Context) (audit.Checkpoint, error) {
 func (l *memoryLog) Size(context.Context) (uint64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return uint64(l.size), nil
+	return uint64(l.size), l.failure("Size")
 }
 
 func (l *memoryLog) Prove(_ context.Context, old, size uint64) (tlog.TreeProof, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if err := l.failure("Prove"); err != nil {
+		return nil, err
+	}
 	return tlog.ProveTree(int64(size), int64(old), l)
 }
 
@@ -119,13 +136,13 @@ func (l *memoryLog) Write(_ context.Context, rows ...audit.RowChange) error {
 	for _, name := range row.Witnesses {
 		l.notes[name] = row.Note
 	}
-	return nil
+	return l.failure("Write")
 }
 
 func (l *memoryLog) CosignedNotes(context.Context) (map[string]string, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return maps.Clone(l.notes), nil
+	return maps.Clone(l.notes), l.failure("CosignedNotes")
 }
 
 // hosts answers requests without a network, by the name of the host.
@@ -368,5 +385,102 @@ func TestLastCosignedNeedsTheWitnessesOwnSignature(t *testing.T) {
 		one.URL.Host = "two.example"
 		_, _, err = one.LastCosigned(t.Context(), client, origin)
 		expect.Error(t, "LastCosigned at another witness", err, "not a checkpoint with its cosignature")
+	})
+}
+
+func TestFailureOfTheDatabaseIsTheWitnessesFailure(t *testing.T) {
+	for method, seen := range map[string]int64{"Write": 0, "Prove": 2, "Size": 9} {
+		inScene(t, func(t *testing.T, s *scene) {
+			s.log.change(func() { s.log.failing = method })
+			s.one.Remember(tlog.Tree{N: seen})
+			s.checkpoint(5)
+			expect.ErrorIs(t, "the failure if "+method+" fails", s.first().Failure, errDatabase)
+		})
+	}
+}
+
+func TestUnreadableNotesAreReported(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.log.change(func() { s.log.failing = "CosignedNotes" })
+		_, err := s.notes.Best(t.Context(), 1)
+		expect.ErrorIs(t, "Best", err, errDatabase)
+		expect.ErrorIs(t, "Await", <-s.await(s.quorum(1)), errDatabase)
+	})
+}
+
+func TestBestOfEquallyCosignedCheckpointsIsTheLargest(t *testing.T) {
+	for _, sizes := range [][2]int{{3, 4}, {4, 3}} {
+		inScene(t, func(_ *testing.T, s *scene) {
+			for i, w := range []*fakewitness.Witness{s.one, s.two} {
+				text := fmt.Sprintf("%s\n%d\n%s\n", origin, sizes[i], tlog.Hash{})
+				s.log.change(func() { s.log.notes[s.notes.Keys[i].String()] = text + "\n" + w.Cosign(text, 1) })
+			}
+			s.expectBest(1, 4, 1)
+		})
+	}
+}
+
+func TestConflictsAreExcusedForTwoMinutes(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		conflict := func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "1", http.StatusConflict) }
+		s.hosts.Store("one.example", http.HandlerFunc(conflict))
+		s.checkpoint(3)
+
+		s.pass(2*time.Minute - 1)
+		expect.Outcome(t, "just before", s.first().Failure, "")
+		s.pass(1)
+		expect.Error(t, "after two minutes", s.first().Failure, "status 409")
+	})
+}
+
+// answering is a transport that gives one answer to every request.
+type answering struct {
+	status int
+	body   func() io.Reader
+}
+
+func (a answering) RoundTrip(*http.Request) (*http.Response, error) {
+	if a.status == 0 {
+		return nil, io.ErrClosedPipe
+	}
+	return &http.Response{StatusCode: a.status, Body: io.NopCloser(a.body())}, nil
+}
+
+func TestUnusableAnswersHaveTheirCause(t *testing.T) {
+	text := func() io.Reader { return strings.NewReader("text") }
+	cutOff := func() io.Reader { return iotest.ErrReader(io.ErrUnexpectedEOF) }
+	one := witness.Witness{Key: must(cosign.ParseKey(fakewitness.New("one.example").Key())), URL: &url.URL{Host: "one.example"}}
+
+	for _, c := range []struct {
+		answer           answering
+		submitting, last string
+	}{
+		{answering{}, "closed pipe", "closed pipe"},
+		{answering{http.StatusOK, cutOff}, "reading its answer", "reading its answer"},
+		{answering{http.StatusConflict, text}, "names no size", "(status 409) is not a checkpoint"},
+		{answering{http.StatusUnprocessableEntity, text}, "it rejects the proof", "(status 422) is not a checkpoint"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			log := newLog()
+			log.signed = log.grow(3).N
+			client := &http.Client{Transport: c.answer}
+			submitter := witness.NewSubmitter(log, []witness.Witness{one}, client, slog.New(slog.DiscardHandler))
+			go func() { expect.ErrorIs(t, "Run", submitter.Run(t.Context()), nil) }()
+			synctest.Wait()
+			expect.Error(t, "the failure", submitter.States()[0].Failure, c.submitting)
+
+			_, _, err := one.LastCosigned(t.Context(), client, origin)
+			expect.Error(t, "LastCosigned", err, c.last)
+		})
+	}
+}
+
+func TestAlarmShowsTheLatestUnexplainedContradiction(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.one.Remember(tlog.Tree{N: 9})
+		s.checkpoint(5)
+		s.one.Remember(tlog.Tree{N: 12})
+		s.pass(5 * time.Second)
+		expect.Equal(t, "the contradiction", s.first().Contradiction, &witness.Contradiction{Size: 12, Later: true})
 	})
 }

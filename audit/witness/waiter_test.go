@@ -109,3 +109,20 @@ func TestWitnessThatIsNotInTheSettingsIsNamed(t *testing.T) {
 		expect.Error(t, "Ready", s.waiter().Ready(q), "witness three.example: it is not in ledger.witnesses")
 	})
 }
+
+func TestWaiterTriesAgainAfterAFailedProof(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.checkpoint(3)
+		w := s.waiter()
+		works := time.Now().Add(time.Second)
+		w.Prove = func(ctx context.Context, index, size uint64) (tlog.RecordProof, error) {
+			if time.Now().Before(works) {
+				return nil, errDatabase
+			}
+			return s.waiter().Prove(ctx, index, size)
+		}
+
+		_, err := w.Await(t.Context(), s.quorum(2), cosign.Entry{Origin: origin, Index: 1, Leaf: []byte("1")})
+		expect.Outcome(t, "Await", err, "")
+	})
+}

@@ -40,3 +40,12 @@ func TestHexadecimalWordIsASerialFromItsSixteenthDigit(t *testing.T) {
 		}
 	}
 }
+
+func TestMalformedSerialsAreRefused(t *testing.T) {
+	for accepted, refused := range map[string]string{"serial:0a,0b": "serial:0a,xy", "serial:0001*": "serial:0000*"} {
+		expect.Boundary(t, "a serial", accepted, refused, func(search string) error {
+			_, err := certsearch.Parse(search, time.Now())
+			return err
+		})
+	}
+}
