@@ -132,9 +132,10 @@ func TestPlanReportsWhatItCannotReadOrReach(t *testing.T) {
 	expect.ErrorIs(t, "no token", newPlan(database{}, unreachable), protocol.ErrModule)
 
 	p := &Plan{hsm: unreachable}
-	for read, want := range map[string]error{"Keys": io.ErrUnexpectedEOF, "Backups": io.ErrUnexpectedEOF, "": protocol.ErrModule} {
-		expect.ErrorIs(t, "proveKeys", p.proveKeys(t.Context(), audit.LedgerID{}, database{fails: read}), want)
+	for _, read := range []string{"Keys", "Backups"} {
+		expect.ErrorIs(t, "proveKeys without "+read, p.proveKeys(t.Context(), audit.LedgerID{}, database{fails: read}), io.ErrUnexpectedEOF)
 	}
+	expect.ErrorIs(t, "proveKeys without the token", p.proveKeys(t.Context(), audit.LedgerID{}, database{}), protocol.ErrModule)
 	expect.Equal(t, "the order of the keys", []string{p.keys[0].Name, p.keys[1].Name}, []string{"a", "b"})
 
 	_, _, err := p.Generate(t.Context(), protocol.UserListChain{})
