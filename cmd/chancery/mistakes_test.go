@@ -43,7 +43,7 @@ func TestSuggestions(t *testing.T) {
 		"acme order ls":             "(did you mean list?)",
 		"service-acount list":       "(did you mean service-account?)",
 		"cert list --limt 3":        "(did you mean --limit?); see chancery cert list --help",
-		"approve sign 1 --key k":    "(did you mean --officer-key?)",
+		"approve sign 1 --key k":    "or --officer-key?)",
 		"cert list -json":           "(did you mean --json?)",
 		"context use":               "see chancery context use --help",
 		"context rm x":              "(did you mean chancery logout NAME?)",

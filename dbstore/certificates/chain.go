@@ -129,7 +129,7 @@ func (s *Reader) ChainRevocations(ctx context.Context, first string, at time.Tim
 	}
 
 	index := s.renewalSQL()
-	query := fmt.Sprintf(`SELECT r.serial, r.reason, r.revoked_at, r.compromised_at, r.leaf
+	query := fmt.Sprintf(`SELECT r.serial, r.reason, r.revoked_at, r.compromised_at, r.leaf, r.shard
 		FROM (SELECT issuer, serial FROM serial WHERE %s AND %s = ? UNION ALL SELECT spki_hash, ? FROM issuer) m CROSS JOIN revocation r
 		WHERE r.issuer = m.issuer AND r.serial = m.serial AND %s
 		AND EXISTS (SELECT 1 FROM certificate c WHERE c.issuer = r.issuer AND c.serial = r.serial)`,
@@ -142,7 +142,7 @@ const endsAccess = "r.reason <> 4 AND (r.reason <> 6 OR r.not_after >= ?)"
 
 // AccessEndings implements [ca.ChainRows].
 func (s *Reader) AccessEndings(ctx context.Context, issuer [32]byte, after []byte, at time.Time, limit int) ([]ca.RevokedSerial, error) {
-	const query = `SELECT r.serial, r.reason, r.revoked_at, r.compromised_at, r.leaf FROM revocation r
+	const query = `SELECT r.serial, r.reason, r.revoked_at, r.compromised_at, r.leaf, r.shard FROM revocation r
 		WHERE r.issuer = ? AND r.serial > ? AND ` + endsAccess + " ORDER BY r.serial LIMIT ?"
 	return revokedSerials(ctx, s.db.Protected().Each, query, issuer[:], after, at.Unix(), limit)
 }
