@@ -119,6 +119,8 @@ func TestImportReportsEachFaultAndLeavesOneKey(t *testing.T) {
 		return errorOf(importBlob(protocol.ImportRSAOAEP, blob[:length]))
 	})
 
+	expect.Error(t, "an AES key alone", errorOf(importBlob(protocol.ImportRSAAES, blob[:384])), "no key that is wrapped")
+
 	// An import does not say why a blob has failed.
 	imported := step(hsm, "importKey", func(blob []byte) (protocol.Imported, error) {
 		imported, err := importBlob(protocol.ImportRSAAES, blob)

@@ -135,6 +135,10 @@ func (imp *importer) importKey(q protocol.ImportKey) (protocol.Imported, error) 
 	}
 	im.blobReceived = true
 
+	if q.Mechanism == protocol.ImportRSAAES && len(q.Blob) == im.public.Size() {
+		return protocol.Imported{}, protocol.Faultf(protocol.ExitProtocol, "the blob has an AES key, but no key that is wrapped with it")
+	}
+
 	pub, alg, err := keyalg.ParseSPKI(q.Key.SPKI, q.Key.Algorithm)
 	if err != nil {
 		return protocol.Imported{}, err
