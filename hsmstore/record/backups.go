@@ -16,12 +16,10 @@ type RecipientRecord struct {
 }
 
 // LedgersOwn is why no backup holds a probe or checkpoint key. Manifests contain this text.
-const LedgersOwn = "it belongs to this audit log; " + getsItsOwn
+const LedgersOwn = "it belongs to this audit log; a new one gets its own"
 
 // IsLedgersOwn reports whether a manifest of any release gives [LedgersOwn] as a reason. They share only its ending.
-func IsLedgersOwn(reason string) bool { return strings.HasSuffix(reason, getsItsOwn) }
-
-const getsItsOwn = "a new one gets its own"
+func IsLedgersOwn(reason string) bool { return strings.HasSuffix(reason, "a new one gets its own") }
 
 // BackupRecord is one key, wrapped to one recipient.
 type BackupRecord struct {

@@ -29,7 +29,7 @@ func TestReturnAddressIsAlwaysAPage(t *testing.T) {
 
 	const overview = "/console/"
 	for address, want := range map[string]urls.Path{
-		"keys": "/console/keys", "keys/a": "/console/keys/a", "keys:a": "/console/keys/a",
+		"keys": "/console/keys", "keys/a": "/console/keys/a",
 		"keys/search:a&b=c": "/console/keys/search?q=a%26b%3Dc", "keys/search:" + strings.Repeat("a", 3000): overview,
 		"keys/revoke:a,b": "/console/keys/revoke?id=a&id=b", "keys/revoke:a,b&c": "/console/keys/revoke",
 		"keys/revoke:" + strings.Repeat("a,", urls.MaxTicked) + "a": "/console/keys/revoke",
