@@ -55,7 +55,8 @@ func TestThrowAwayKeysOfEachKindReportEachFault(t *testing.T) {
 		expect.Equal(t, "the objects afterwards", objectsOn(t, hsm), 0)
 		expect.Equal(t, "the calls of BeforeDestroy", destroyed, 1)
 	}
-	expect.Equal(t, "whether two throwaway keys have one ID", throwAwayObject().ID == throwAwayObject().ID, false)
+	one, another := throwAwayObject(), throwAwayObject()
+	expect.Equal(t, "whether two throwaway keys have one ID", one.ID == another.ID, false)
 }
 
 func TestSurveyReportsEachFaultAndLeavesNothing(t *testing.T) {
