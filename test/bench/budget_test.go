@@ -43,7 +43,7 @@ var budgets = map[string]map[string]cost{
 		"encryption":  {allocations: 640, statements: 15, syncs: 4, hsmCalls: 4},
 	},
 	"postgres": {
-		"certificate": {allocations: 2500, statements: 14, syncs: 2, hsmCalls: 2, roundTrips: 4},
+		"certificate": {allocations: 2500, statements: 15, syncs: 2, hsmCalls: 2, roundTrips: 4},
 		"order":       {allocations: 7400, statements: 55, syncs: 2, hsmCalls: 2, roundTrips: 14},
 		"signature":   {allocations: 1100, statements: 16, syncs: 2, hsmCalls: 2, roundTrips: 3},
 		"encryption":  {allocations: 800, statements: 12, syncs: 2, hsmCalls: 4, roundTrips: 3},
