@@ -123,10 +123,6 @@ func dnsName(s string, underscores bool) (string, error) {
 		}
 	}
 
-	if last := host[strings.LastIndexByte(host, '.')+1:]; strings.Trim(last, "0123456789") == "" {
-		return bad("its last label is a number (RFC 1123 §2.1)")
-	}
-
 	return name, nil
 }
 
