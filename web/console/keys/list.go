@@ -1,60 +1,15 @@
 package keys
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"slices"
 	"strings"
 	"time"
 
-	"chancery/api/rbac"
 	"chancery/ops/keys"
 	"chancery/web/console/kit"
-	"chancery/web/console/urls"
 )
-
-// Row is a key in a list.
-type Row struct {
-	Name      kit.Untrusted
-	To        urls.Path
-	Purpose   string
-	Algorithm kit.Untrusted
-	State     kit.Badge
-	HSMs      kit.Untrusted // that hold the current version
-	Version   int
-	Rotates   kit.Timestamp
-	LastUse   kit.Timestamp
-}
-
-// Rows lists the wanted keys that the user may read: {{template "keyRows" (.With .Data.Rows)}}.
-func Rows(ctx context.Context, v *kit.View, keyService keys.Service, wanted func(keys.Key) bool) (rows []Row, err error) {
-	all, err := keyService.List(ctx)
-	if err != nil {
-		return nil, err
-	}
-	all = slices.DeleteFunc(all, func(k keys.Key) bool { return !may(v, rbac.ReadKeys, k) || !wanted(k) })
-	var hashes [][32]byte
-	for _, k := range all {
-		hashes = append(hashes, k.Hashes()...)
-	}
-
-	last, err := keyService.Activity.LastUses(ctx, hashes)
-	if err != nil {
-		return nil, err
-	}
-
-	for _, k := range all {
-		due, _ := k.NextRotation()
-		rows = append(rows, Row{
-			Name: kit.Untrusted(k.Name), To: urls.Keys.Show(k.Name), Purpose: v.Label("purpose.", k.Purpose),
-			Algorithm: algorithmOf(k), State: Badge(v, k), Version: k.Current, Rotates: v.Timestamp(due),
-			LastUse: lastUse(v, k, last), HSMs: kit.Untrusted(strings.Join(k.InUse().Info.Members, ", ")),
-		})
-	}
-
-	return rows, nil
-}
 
 type listData struct {
 	Rows     []Row
@@ -119,45 +74,4 @@ func (h *Handlers) keysState(time.Time) string {
 		fmt.Fprintln(&b, k.Name, k.State, k.Members, k.Ready, k.Description)
 	}
 	return kit.StateDigest(b.String())
-}
-
-// findByName finds keys for Ctrl-K.
-func (h *Handlers) findByName(ctx context.Context, v *kit.View, q string) (out []kit.Hit, err error) {
-	all, err := h.Keys.List(ctx)
-	for _, k := range all {
-		if len(out) < kit.MaxHits && kit.Matches(k.Name, q) && may(v, rbac.ReadKeys, k) {
-			out = append(out, v.Hit("col.key", k.Name, urls.Keys.Show(k.Name)))
-		}
-
-		for _, act := range h.actsOn(v, k) {
-			hit, found := v.FindAction(q, "jump."+act+"Key", k.Name, urls.Keys.Act(act, k.Name))
-			if found && len(out) < kit.MaxHits {
-				out = append(out, hit)
-			}
-		}
-	}
-	return out, err
-}
-
-// actsOn returns the operations that Ctrl-K offers for a key. Their pages say what stands in the way of each.
-func (h *Handlers) actsOn(v *kit.View, k keys.Key) (acts []string) {
-	mayAsk := v.Session.Principal.MaySome(rbac.Propose)
-	if mayAsk && k.MayRotate(h.Keys.Purposes) == nil {
-		acts = append(acts, "rotate")
-	}
-	if k.State == keys.Destroyed || !may(v, rbac.ReadKeys, k) {
-		return acts
-	}
-
-	switch {
-	case !may(v, rbac.ManageKeys, k):
-	case k.State == keys.Disabled:
-		acts = append(acts, "enable")
-	default:
-		acts = append(acts, "disable")
-	}
-	if mayAsk {
-		acts = append(acts, "destroy", "export")
-	}
-	return acts
 }
