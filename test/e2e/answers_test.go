@@ -72,7 +72,7 @@ func TestStatusReportsAKeyOfSCEPThatIsBlocked(t *testing.T) {
 
 		r := must1(http.NewRequest(http.MethodGet, f.scepURL(provisioner)+"?operation=GetCACert", nil))
 		wantOutage(t, f.web, "SCEP of "+provisioner, r, "gets no certificate")
-		await.Until(t, "status to report the provisioner "+provisioner+" with its cure", func() bool {
+		await.Until(t, "status to report the provisioner "+provisioner+" with its remedy", func() bool {
 			out, _ := f.Try("status")
 			words := strings.Join(strings.Fields(out), " ")
 			return strings.Contains(words, "Every request to enrolment "+provisioner) && strings.Contains(words, "name it as scep.key")

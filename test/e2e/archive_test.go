@@ -372,7 +372,7 @@ func archiveStory(whole *testing.T, database string) {
 		}
 	})
 
-	t.Step("health shows damage, and its cure", func() {
+	t.Step("health shows damage, and its remedy", func() {
 		path := a.file("chancery/certificates.bin")
 		a.Stop()
 		a.Check(os.Rename(path, path+".away"))

@@ -47,7 +47,7 @@ publish: {targets: [{name: crls, s3: {endpoint: %[1]q, region: eu-central-1, buc
 `, store.URL)
 	a.Check(os.WriteFile(a.OverlayFile, []byte(settings), 0o600))
 
-	t.Step("without credentials, status has the cause and the cure", func() {
+	t.Step("without credentials, status has the cause and the remedy", func() {
 		a.Start()
 		var status string
 		await.Until(t, "status reports the archive", func() bool {

@@ -107,7 +107,7 @@ func TestHealth(test *testing.T) {
 		}
 	})
 
-	t.Step("its cure works", func() {
+	t.Step("its remedy works", func() {
 		s.Command(0, "key", "enable", "issuing", "--reason", "test")
 		wantFindings(0)
 		if _, err := s.Issue(client, s.Token(), "issued.example.org"); err != nil {
@@ -173,7 +173,7 @@ func TestHealth(test *testing.T) {
 		s.PutInForce(map[string]string{"profiles/tls-server": fmt.Sprintf(profile, "acme:*")})
 	})
 
-	t.Step("a used-up quota is found, and raising it is the cure", func() {
+	t.Step("a used-up quota is found, and raising it is the remedy", func() {
 		s.PutInForce(map[string]string{"sealing/orders": `{"per_hour": 1}`})
 		dir := t.TempDir()
 		write(t, dir, "plain", []byte("text"))

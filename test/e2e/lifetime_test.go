@@ -393,7 +393,7 @@ func TestDamagedWorkerJournals(t *testing.T) {
 	s.Wait(6)
 	for _, out := range []string{s.Log.String(), s.Command(6, "doctor"), s.Command(7, "audit", "verify")} {
 		if !strings.Contains(out, "breaks at record 1") || !strings.Contains(out, "move the file away") {
-			t.Errorf("no cause and cure in:\n%s", out)
+			t.Errorf("no cause and remedy in:\n%s", out)
 		}
 	}
 

@@ -84,7 +84,7 @@ func TestRequestsWaitForSOPINs(whole *testing.T) {
 			t.Errorf("an officer reads about its twin:\n%s", vote)
 		}
 	})
-	t.Step("wrong PINs and absent tokens show before the vote, and the votes wait for their cure", func() {
+	t.Step("wrong PINs and absent tokens show before the vote, and the votes wait for their remedy", func() {
 		file := func(token, name string) string {
 			return filepath.Join(filepath.Dir(regexp.MustCompile(`so_pin: file:(\S+)`).FindStringSubmatch(token)[1]), name)
 		}

@@ -211,7 +211,7 @@ func TestJobsSignByTheirLogin(t *testing.T) {
 		expectSigned(t, s, j.dir)
 	})
 
-	t.Run("a key that omits the login names the cure", func(t *testing.T) {
+	t.Run("a key that omits the login names the remedy", func(t *testing.T) {
 		s.PutInForce(map[string]string{"signing/release": `{"requesters": ["officer:*"]}`})
 		step := ci.github(t, workflow, job{dir: built(t), repository: "example/app", tag: "v1"})
 		log, _ := step.CombinedOutput()

@@ -536,7 +536,7 @@ func tokenGone(d *site.Desk) {
 	if err := os.Rename(tokens, tokens+".gone"); err != nil {
 		d.T.Fatal(err)
 	}
-	d.Do(browse.Shown(`[data-member="beta"][data-state="bad"] .cure`))
+	d.Do(browse.Shown(`[data-member="beta"][data-state="bad"] .remedy`))
 	d.T.Logf("the open page shows the member as down after %s", time.Since(began).Round(100*time.Millisecond))
 	starts := func() (n int) {
 		page := d.Fetch("hsm/beta/live")

@@ -156,7 +156,7 @@ func checkUnused(f *os.File) error {
 // maxAccount bounds a token's state log in bytes. It gains a line at each start and with each signed approval.
 const maxAccount = 64 << 20
 
-// copyStateLog copies what a state log says about its token. position is that of the token's journal.
+// copyStateLog copies what a state log says about its token, whose journal is at a position.
 func copyStateLog(to io.Writer, from io.Reader, position uint64) error {
 	text, err := io.ReadAll(io.LimitReader(from, maxAccount+1))
 	if err != nil {

@@ -120,7 +120,7 @@ func TestRSA(t *testing.T) {
 		refused := c.call(operation, `{"KeyId": "inbox", "Plaintext": "aGk=", "CiphertextBlob": %q}`, sealed).
 			Is(400, failure, "InvalidKeyUsage")
 		if message := refused.Text("message"); !strings.Contains(message, "EncryptionAlgorithm RSAES_OAEP_SHA_256") {
-			t.Errorf("%s does not name the cure: %s", operation, message)
+			t.Errorf("%s does not name the remedy: %s", operation, message)
 		}
 	}
 
