@@ -277,15 +277,18 @@ func TestCleanUpDestroysOnlyThrowAwayKeys(t *testing.T) {
 	expect.Equal(t, "a key that stays", listen(t, e, e.cleanUp).problems(), protocol.StepCleanUp+": LEFT_ON_TOKEN")
 }
 
+func verdictOf(c protocol.Check) string {
+	if !c.Known {
+		return "untested"
+	}
+	return fmt.Sprint(c.Honoured)
+}
+
 // verdicts lists the checks as "NAME: VERDICT: DETAIL", each detail up to its cause.
 func verdicts(checks []protocol.Check) (lines []string) {
 	for _, c := range checks {
-		verdict := "untested"
-		if c.Known {
-			verdict = fmt.Sprint(c.Honoured)
-		}
 		detail, _, _ := strings.Cut(c.Detail, ":")
-		lines = append(lines, c.Name+": "+verdict+": "+detail)
+		lines = append(lines, c.Name+": "+verdictOf(c)+": "+detail)
 	}
 	return lines
 }
