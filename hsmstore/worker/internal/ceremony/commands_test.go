@@ -369,11 +369,7 @@ func TestCommandsReportAFileThatCannotBeOpened(t *testing.T) {
 	} {
 		for _, file := range c.files {
 			g := newGuarded(t, recovery.Act, export.Act())
-			path := filepath.Join(string(g.setup.Folder), file)
-
-			// Not even root can open a link to itself.
-			check(t, os.RemoveAll(path))
-			check(t, os.Symlink(path, path))
+			obstruct(t, filepath.Join(string(g.setup.Folder), file))
 			expect.ErrorIs(t, name+" without "+file, c.run(g), syscall.ELOOP)
 		}
 	}

@@ -7,12 +7,17 @@ import (
 	"crypto/x509"
 	"fmt"
 	"os"
+	"slices"
 	"testing"
 
 	"github.com/cloudflare/circl/group"
+	"github.com/cloudflare/circl/secretsharing"
+	"github.com/miekg/pkcs11"
 
+	"chancery/admin/quorum"
 	"chancery/hsmstore/internal/officertest"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/worker/internal/tokentest"
 	"chancery/test/kit/expect"
 )
 
@@ -102,4 +107,38 @@ func TestShareMustMatchTheCommitments(t *testing.T) {
 	set.Threshold = 1
 	set.Commitments = [][]byte{commitment}
 	expect.Error(t, "a threshold of 1", verifyShare(set, share), "it is not a share")
+}
+
+func TestActivationRefusesOfficersOfAnotherAuditLog(t *testing.T) {
+	g := newGuarded(t, "act")
+	onOfflineHSM(g)
+	g.open = protocol.OpenCeremony{}
+	g.open.UserListChain = protocol.NewUserListChain([32]byte{9}, [32]byte{9}, nil)
+
+	expect.ErrorIs(t, "newShares", splitAgain(protocol.PINOfUser)(g), quorum.ErrNotGranted)
+}
+
+func TestLastAttemptIsUsedOnlyForTheSetInForce(t *testing.T) {
+	g, quirks := onQuirkyToken(t, "act")
+	quirks.ShowFlags(pkcs11.CKF_SO_PIN_FINAL_TRY)
+	quirks.Answer(tokentest.Login, pkcs11.CKR_OK)
+
+	set, _, err := splitNewPIN(protocol.PINOfSO, "m1", "1", g.officers.UserList.Officers, 2)
+	check(t, err)
+	var given []secretsharing.Share
+	for _, officer := range g.officers.Keys[:2] {
+		given = append(given, must(decodeShare(must(officer.Unseal(set.OfficerInfo(), set.Boxes[officer.Name])))))
+	}
+
+	shares := &pinShares{ceremony: g.ceremony}
+	join := func(sets int) error {
+		shares.sets = slices.Repeat([]protocol.ShareSet{set}, sets)
+		shares.shares = slices.Repeat([][]secretsharing.Share{given}, sets)
+		return errorOf(shares.joinShares(struct{}{}))
+	}
+
+	expect.Error(t, "a set that is not in force", join(1), "has one attempt left")
+	check(t, shares.recordSet("split", set))
+	expect.Error(t, "two sets", join(2), "has one attempt left")
+	expect.ErrorIs(t, "the set in force", join(1), nil)
 }
