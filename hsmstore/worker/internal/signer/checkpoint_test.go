@@ -159,3 +159,20 @@ func TestRecoveryOfAnEarlierVersionHasNoRoot(t *testing.T) {
 	w.expectSign("the recovered tree", protocol.StatusOK, forkedTree, 0, 8)
 	w.expectSign("a fork after it", protocol.StatusRefused, usualTree, 8, 9)
 }
+
+func TestOvertakenForkOfTheSameSizeIsStillRefused(t *testing.T) {
+	w := newTestWitness(t)
+	w.expectSign("the first", protocol.StatusOK, usualTree, 0, 10)
+
+	early := time.Now().Add(-time.Hour)
+	expect.Equal(t, "the status for the same tree", w.signAt(early, usualTree, 10, 10), protocol.StatusOK)
+	expect.Equal(t, "the status for a fork", w.signAt(early, forkedTree, 10, 10), protocol.StatusRefused)
+}
+
+func TestLastCheckpointIsSignedAgainWithoutTheSignersPosition(t *testing.T) {
+	w := connect(t, guardedWorker(t))
+	body := fmt.Appendf(nil, "%s\n10\n%s\n", testOrigin, usualTree.root(10))
+	w.witness.last[[32]byte{}] = protocol.LastCheckpoint{Size: 10, Body: sha256.Sum256(body)}
+
+	expect.Equal(t, "admitCheckpoint", w.admitCheckpoint(job{}, [32]byte{}, testOrigin, 10, body), true)
+}

@@ -1,12 +1,14 @@
 package signer
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"chancery/hsmstore/journal"
 	"chancery/test/kit/expect"
+	"chancery/test/kit/inject/filefaults"
 )
 
 func errorOf[T any](_ T, err error) error { return err }
@@ -63,4 +65,60 @@ func TestJournalShowsHowEachWorkerEnded(t *testing.T) {
 	expect.Equal(t, "the records", kinds, []journal.Kind{
 		journal.KindStarted, journal.KindEnded, journal.KindStarted, journal.KindInterrupted, journal.KindStarted, journal.KindEnded,
 	})
+}
+
+// restoreFiles is the step of an attempt that puts the journal back as it was. It meets no faults.
+func restoreFiles(t *testing.T, path string, content []byte) {
+	check(t, os.RemoveAll(filepath.Dir(path)))
+	check(t, os.Mkdir(filepath.Dir(path), 0o700))
+	check(t, os.WriteFile(path, content, 0o600))
+}
+
+func TestStartOfAJournalReportsEachFault(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "journals", "m1")
+	restoreFiles(t, path, nil)
+	check(t, startWorker(t, path, 4).f.Close())
+	interrupted := must(os.ReadFile(path))
+
+	for name, content := range map[string][]byte{"a new journal": nil, "a torn journal": append(interrupted, 1, 2, 3)} {
+		filefaults.EachFault(t, name, func() error {
+			restoreFiles(t, path, content)
+			j, err := openJournal(path, "s1")
+			if err != nil {
+				return err
+			}
+			defer j.f.Close()
+			return j.begin()
+		}, "restoreFiles", "journal.Before", "os.(*File).Close", "safefile.IsAt") // the last one takes a failure for a replaced file
+	}
+}
+
+func TestReplacementOfAFullFileReportsEachFault(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "journals", "m1")
+
+	filefaults.EachFault(t, "replaceFile", func() error {
+		restoreFiles(t, path, nil)
+		j := startWorker(t, path, 4)
+		j.account = path + ".account"
+
+		next, err := j.replaceFile()
+		if err != nil {
+			return err
+		}
+		return next.f.Close()
+	}, "restoreFiles", "startWorker", "journal.continuation", "journal.Parts", "os.Remove", "os.(*File).Close", "os.Lstat")
+}
+
+func TestRecordIsRefusedUnlessTheNewPartIsDurable(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "journals", "m1")
+
+	filefaults.EachFault(t, "append", func() error {
+		restoreFiles(t, path, nil)
+		j := startWorker(t, path, 4)
+		j.account = path + ".account"
+		j.fullAt = 0
+
+		err := j.append(journal.Record{Kind: journal.KindIntent, Number: 5})
+		return errors.Join(err, j.f.Close())
+	}, "restoreFiles", "startWorker", "replaceFile", "os.(*File).Close") // a file that cannot be replaced only grows
 }

@@ -181,6 +181,7 @@ func TestRetiredWorkerAnswersAndExits(t *testing.T) {
 
 func TestStepsReportAFileThatCannotBeOpened(t *testing.T) {
 	now := time.Now()
+
 	for name, c := range map[string]struct {
 		files []string
 		run   func(*worker) error
@@ -192,6 +193,7 @@ func TestStepsReportAFileThatCannotBeOpened(t *testing.T) {
 		"checkAdoption":  {[]string{nodeLog}, func(w *worker) error { return w.checkAdoption(nil, protocol.PinnedKey{}) }},
 		"rememberRandom": {[]string{tokenLog}, func(w *worker) error { return w.rememberRandom([]byte{1}) }},
 		"recordBinding":  {[]string{tokenLog}, func(w *worker) error { return errorOf(w.recordBinding([32]byte{}, [32]byte{})) }},
+
 		"learnRecovery": {[]string{tokenLog}, func(w *worker) error {
 			act := quorum.RecoverAct(5, [32]byte{}, 5, 9)
 			approve(t, w, act)
@@ -201,6 +203,7 @@ func TestStepsReportAFileThatCannotBeOpened(t *testing.T) {
 			needs := make([]signlimit.NeededSignedApproval, 1)
 			return errorOf(w.checkSignedApprovals(nil, signlimit.SignerClock(now), witnessed.Request{}, needs, nil))
 		}},
+
 		"guardSigningLimits": {[]string{limits, "journals/rates-"}, (*worker).guardSigningLimits},
 		"openJournal":        {[]string{"journals/m1"}, func(w *worker) error { return errorOf(openJournal(w.child.Setup.Journal, "17")) }},
 		"nextPart": {[]string{tokenLog, "journals/m1", "journals/m1.next"}, func(w *worker) error {
@@ -214,6 +217,7 @@ func TestStepsReportAFileThatCannotBeOpened(t *testing.T) {
 		for _, file := range c.files {
 			w := guardedWorker(t)
 			obstruct(t, w, file)
+
 			expect.ErrorIs(t, name+" without "+file, c.run(w), syscall.ELOOP)
 		}
 	}
