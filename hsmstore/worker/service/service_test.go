@@ -80,14 +80,19 @@ func serve(t *testing.T, s *service) {
 	}
 }
 
-// connect returns the server's end of a connection that the service handles until ctx ends.
-func connect(ctx context.Context, t *testing.T, s *service) (_ *net.UnixConn, handled <-chan struct{}) {
+func socketPair(t *testing.T) (server, signer *net.UnixConn) {
 	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	check(t, err)
-	server, err := protocol.SocketOf(os.NewFile(uintptr(fds[0]), "server"))
+	server, err = protocol.SocketOf(os.NewFile(uintptr(fds[0]), "server"))
 	check(t, err)
-	signer, err := protocol.SocketOf(os.NewFile(uintptr(fds[1]), "signer"))
+	signer, err = protocol.SocketOf(os.NewFile(uintptr(fds[1]), "signer"))
 	check(t, err)
+	return server, signer
+}
+
+// connect returns the server's end of a connection that the service handles until ctx ends.
+func connect(ctx context.Context, t *testing.T, s *service) (_ *net.UnixConn, handled <-chan struct{}) {
+	server, signer := socketPair(t)
 
 	done := make(chan struct{})
 	go func() {
