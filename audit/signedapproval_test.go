@@ -54,22 +54,19 @@ func TestUserListsMustFormAnApprovedChain(t *testing.T) {
 	}
 }
 
-// recoveryClaim is a recovery at index 5. Its zero hashes are the ones that the officers approved.
-type recoveryClaim struct {
+// recoveryTerms are what the officers approve for a recovery.
+type recoveryTerms struct {
 	action                 string
-	voters                 []string
-	common                 uint64
-	at                     time.Time
+	from, common, known    uint64
 	ledger, root, userList [32]byte
-	otherGrant             bool
 }
 
-func (c recoveryClaim) proposal() (raw []byte) {
+func (r recoveryTerms) proposal() (raw []byte) {
 	var f audit.Fields
-	f.Bytes(audit.ProposalLedger, make([]byte, 32))
-	f.Text(audit.ProposalAction, c.action)
-	f.List(audit.ProposalActs, fmt.Appendf(nil, "recover-ledger 5 %x 5 9", [32]byte{}))
-	f.Bytes(audit.ProposalUserList, make([]byte, 32))
+	f.Bytes(audit.ProposalLedger, r.ledger[:])
+	f.Text(audit.ProposalAction, r.action)
+	f.List(audit.ProposalActs, fmt.Appendf(nil, "recover-ledger %d %x %d %d", r.from, r.root, r.common, r.known))
+	f.Bytes(audit.ProposalUserList, r.userList[:])
 	f.Text(audit.ProposalRequester, "alice")
 	f.Uint64(audit.ProposalNotBefore, uint64(storageTime.Unix()))
 	f.Uint64(audit.ProposalExpires, uint64(storageTime.Unix()))
@@ -82,21 +79,37 @@ func (c recoveryClaim) proposal() (raw []byte) {
 	return raw
 }
 
-func (c recoveryClaim) check() error {
-	items := [][]byte{c.proposal()}
+// approvedBy returns the list of a signed approval, and its grant.
+func (r recoveryTerms) approvedBy(voters ...string) (items [][]byte, grant [32]byte) {
+	items = [][]byte{r.proposal()}
 	hash := audit.Digest("proposal", items[0])
 	preimage := hash[:]
-	for i, voter := range c.voters {
+	for i, voter := range voters {
 		items = append(items, append(make([]byte, 32), voter...))
 		preimage = binary.BigEndian.AppendUint64(preimage, uint64(i))
 	}
+	return items, audit.Digest("grant", preimage)
+}
+
+// recoveryClaim is a recovery at index 5. Its zero hashes are the ones that the officers approved.
+type recoveryClaim struct {
+	action                 string
+	voters                 []string
+	common                 uint64
+	at                     time.Time
+	ledger, root, userList [32]byte
+	otherGrant             bool
+}
+
+func (c recoveryClaim) check() error {
+	items, grant := recoveryTerms{action: c.action, from: 5, common: 5, known: 9}.approvedBy(c.voters...)
 	if c.otherGrant {
-		preimage = nil
+		grant[0]++
 	}
 
 	var f audit.Fields
 	f.List(audit.TagWarrant, items...)
-	f.Hash(audit.TagGrant, audit.Digest("grant", preimage))
+	f.Hash(audit.TagGrant, grant)
 	f.Uint64(audit.TagCommon, c.common)
 	f.Uint64(audit.TagKnown, 9)
 
@@ -121,6 +134,7 @@ func TestRecoveryNeedsAMatchingApproval(t *testing.T) {
 		"other roster":     {func(c *recoveryClaim) { c.userList[0]++ }, "or other officers"},
 		"other grant":      {func(c *recoveryClaim) { c.otherGrant = true }, "its grant is not"},
 		"early":            {func(c *recoveryClaim) { c.at = c.at.Add(-time.Second) }, "not in force"},
+		"just in time":     {func(c *recoveryClaim) { c.at = c.at.Add(time.Hour) }, ""},
 		"late":             {func(c *recoveryClaim) { c.at = c.at.Add(time.Hour + time.Second) }, "not in force"},
 		"no votes":         {func(c *recoveryClaim) { c.voters = nil }, "its signed approval cannot be read"},
 		"one vote":         {func(c *recoveryClaim) { c.voters = c.voters[:1] }, "too few votes"},
