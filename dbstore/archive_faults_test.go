@@ -38,7 +38,6 @@ func (k checkpointKey) SignCheckpoint(_ context.Context, body []byte) ([]audit.C
 // archivingNode is a node with an archive and a clock that the test moves. Its transactions meet each of their faults.
 type archivingNode struct {
 	*protectedNode
-	files *archive.Archive
 	key   checkpointKey
 	ahead atomic.Int64
 }
@@ -48,10 +47,10 @@ func newArchivingNode(t *testing.T) *archivingNode {
 	url := ready(t)
 	n := &archivingNode{
 		protectedNode: (&protectedNode{t: t, url: url, outsider: behind(t, url)}).another("first", nodeSecret),
-		files:         archive.New(archive.Folder(t.TempDir())),
 		key:           checkpointKey{read(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))},
 	}
 
+	n.files = archive.New(archive.Folder(t.TempDir()))
 	n.store = read(tables.Open(t.Context(), url))
 	n.must(n.store.Protect(t.Context(), n.with))
 	n.store.SetArchive(n.files)
@@ -126,10 +125,7 @@ func TestArchivingReportsEachFailedStatement(t *testing.T) {
 
 	n.stop()
 	n.with = dbstore.Protection{Secret: []byte("the next secret"), AsItIs: true}
-	n.salvage = func(store *tables.Store) error {
-		store.SetArchive(n.files)
-		return store.SalvageStrictly(ctx, nodeSecret, protection.Position{})
-	}
+	n.salvage = func(store *tables.Store) error { return store.SalvageStrictly(ctx, nodeSecret, protection.Position{}) }
 	n.wrap = func(store *tables.Store) audit.Storage { return dbfaults.NewStorage(t, store) }
 	n.must(n.start())
 	n.must(n.store.Adopt(ctx, n.ledger, "a new secret"))

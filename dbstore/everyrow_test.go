@@ -309,9 +309,8 @@ func writeSampleCertificates(n *protectedNode) {
 	n.commit(ca.RevokeSerial{Issuer: sampleHash, Serial: []byte{5}, Reason: ca.CertificateHold, At: sampleTime})
 	n.commit(ca.ReleaseSerial{Issuer: sampleHash, Serial: []byte{5}})
 
-	intent := n.ledger.Head().Size
-	n.commit(ca.ReserveSerial{Issuer: sampleHash, Serial: []byte{6}, NotAfter: sampleEnd})
-	n.commit(record.Orphaned{Intent: intent, Issuer: sampleHash, Serial: []byte{6}, At: sampleTime})
+	orphan := read(n.ledger.Begin(ctx, anIntent, ca.ReserveSerial{Issuer: sampleHash, Serial: []byte{6}, NotAfter: sampleEnd}))
+	read(n.ledger.Orphan(ctx, orphan, "", nil, record.Orphaned{Intent: orphan.Index, Issuer: sampleHash, Serial: []byte{6}, At: sampleTime}))
 	n.commit(ca.LoseSerial{Issuer: sampleHash, Serial: []byte{7}, At: sampleTime, NotAfter: sampleEnd})
 
 	var unrevoked []byte
@@ -463,6 +462,7 @@ func writeSampleUses(n *protectedNode) {
 		cmpopts.EquateEmpty())
 
 	use := audit.Use{Action: kms.CreatingActions[0], Requester: sampleName, Subject: make([]byte, audit.OpSeal.SubjectSize())}
+	use.Note = use.Note.With(tenant.NoteName, key.ID.String())
 	uses := audit.Uses{Key: sampleHash, List: []audit.Use{use}}
 	listed, _ := uses.Encode()
 	opened := read(n.ledger.Begin(ctx, audit.Intent{Op: audit.OpSeal, Key: sampleHash, Uses: listed},
@@ -526,6 +526,9 @@ func writeSampleOthers(n *protectedNode) {
 	n.commit(notifications.PutTrouble{Subject: sampleName, At: sampleTime, Then: notify})
 	n.commit(notifications.TouchTrouble{Subject: sampleName, At: sampleEnd}, notifications.EndTrouble{Subject: "other"})
 	expect.Equal(t, "when the trouble was seen", read(n.store.Notifications().StoredTroubles(ctx))[0].Seen, sampleEnd)
+
+	n.must(n.decide())
+	n.must(n.ledger.Session(ctx, audit.Session{Requester: sampleName, Client: "192.0.2.7"}))
 
 	n.commit(witness.PutCosigned{Witnesses: []string{sampleName}, Note: "note"})
 	expect.Equal(t, "the cosigned notes", read(n.store.Witnesses().CosignedNotes(ctx)), map[string]string{sampleName: "note"})

@@ -66,6 +66,7 @@ func TestEachStoreReportsEachFailedStatement(t *testing.T) {
 			n := newFaultyNode(t, secret)
 			writeSampleRows(n)
 			checkReaders(n, allReaders(n), sampleArguments(n))
+			n.eachFault("Settings", func() error { return errorOf(n.store.Settings(t.Context(), "")) }, followsLog)
 			n.commit(audit.PutRecovery{})
 		})
 	}
@@ -95,15 +96,24 @@ func checkReaders(n *protectedNode, readers, samples []any) {
 			faults := &inject.Faults{Spared: []string{
 				"cache.(*Filter)",                        // without its filter, a read goes to the database
 				"scanning a row in inventory.namesAgree", // an unreadable row is damage
+				"archive.(*Archive).whyMissing",          // it only improves a message
 				followsLog,
 			}}
 			for _, arguments := range combinations(signature, samples) {
 				_ = faults.Each(n.t, fmt.Sprintf("%T.%s", reader, method.Name), func() error { // most arguments find nothing
-					dbstore.ForTest(n.store.Store).ClearCaches()
+					n.forget()
 					return callWith(call, arguments)
 				})
 			}
 		}
+	}
+}
+
+// forget makes the next reads go to the database and to the archive.
+func (n *protectedNode) forget() {
+	dbstore.ForTest(n.store.Store).ClearCaches()
+	if n.files != nil {
+		n.store.SetArchive(n.files.Fresh())
 	}
 }
 
@@ -126,7 +136,7 @@ func sampleArguments(n *protectedNode) []any {
 	today := activity.DayOf(sampleTime)
 
 	samples := []any{
-		ctx, true, false, 100, "", sampleName, quorum.ProposalID(sampleHash), sampleID, sampleHash, valid.SPKI,
+		ctx, true, false, 100, "", sampleName, n.name, audit.OpeningsAt(1), []string{"02"}, []string{sampleName}, quorum.ProposalID(sampleHash), sampleID, sampleHash, valid.SPKI,
 		[]byte{2}, []byte{3}, []byte{4}, []byte{6}, uint64(0), valid.Done, size, int64(0), int64(math.MaxInt64),
 		sampleTime.Add(-2 * time.Hour), sampleTime, sampleTime.AddDate(0, 1, 0),
 
@@ -298,5 +308,4 @@ func TestBackupReportsEachFailedStatement(t *testing.T) {
 	r.eachFault("InterruptRedo", func() error { return r.store.InterruptRedo(ctx) })
 	r.eachFault("PutCheckpoint", func() error { return r.store.PutCheckpoint(ctx, 1, "body", "note") },
 		"dbstore.(*Tx).commitPostgres") // an optimistic commit is tried again
-	r.eachFault("Settings", func() error { return errorOf(r.store.Settings(ctx, "")) }, followsLog)
 }

@@ -17,6 +17,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/workload"
 	"chancery/audit"
+	"chancery/audit/archive"
 	"chancery/dbstore"
 	"chancery/dbstore/protection"
 	"chancery/dbstore/tables"
@@ -33,6 +34,7 @@ type protectedNode struct {
 	with            dbstore.Protection
 	salvage         func(*tables.Store) error // what an adoption does before the ledger is opened; may be nil
 	outsider        *sql.DB
+	files           *archive.Archive // may be nil
 
 	wrap func(*tables.Store) audit.Storage // what the ledger sees of the store; nil: the store itself
 
@@ -81,6 +83,7 @@ func (n *protectedNode) start() error {
 	store, err := tables.Open(n.t.Context(), n.url)
 	n.must(err)
 	n.store = store
+	store.SetArchive(n.files)
 
 	ctx, cancel := context.WithCancel(n.t.Context())
 	var running sync.WaitGroup

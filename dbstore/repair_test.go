@@ -28,6 +28,8 @@ import (
 
 var repairIssuer = [32]byte{7}
 
+const sampleEvidence = "chancery/evidence/v1\nproof given\nprofile p\n"
+
 // newIssuingNode returns a node with two certificates, of which the first has expired, and one imported certificate.
 func newIssuingNode(t *testing.T) *protectedNode {
 	n := newProtectedNode(t, nodeSecret)
@@ -68,7 +70,7 @@ func (n *protectedNode) selfSigned(serial byte, notAfter time.Time) *x509.Certif
 func (n *protectedNode) issue(serial byte, notAfter time.Time) {
 	c := n.selfSigned(serial, notAfter)
 	intent := n.ledger.Head().Size
-	n.commit(ca.ReserveSerial{Issuer: repairIssuer, Serial: []byte{serial}, NotAfter: c.NotAfter, Evidence: []byte("proof\nprofile p")})
+	n.commit(ca.ReserveSerial{Issuer: repairIssuer, Serial: []byte{serial}, NotAfter: c.NotAfter, Evidence: []byte(sampleEvidence)})
 
 	var fields audit.Fields
 	fields.Hash(audit.TagArtefact, sha256.Sum256(c.Raw))

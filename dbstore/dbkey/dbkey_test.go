@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/hmac"
 	"crypto/sha256"
+	"fmt"
 	"testing"
 
 	"chancery/dbstore/dbkey"
@@ -63,4 +64,15 @@ func FuzzCutValues(f *testing.F) {
 		expect.Equal(t, "the values", again, values)
 		expect.Equal(t, "bytes after them", len(rest), 0)
 	})
+}
+
+func TestTruncatedValuesAreRefused(t *testing.T) {
+	for _, values := range [][]any{{int64(300)}, {"text"}, {nil, int64(1), ""}} {
+		encoded := dbkey.AppendValues(nil, values)
+
+		for length := range len(encoded) {
+			_, _, err := dbkey.CutValues(encoded[:length])
+			expect.Error(t, fmt.Sprintf("the first %d bytes of %v", length, values), err, "malformed")
+		}
+	}
 }

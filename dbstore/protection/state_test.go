@@ -1,6 +1,7 @@
 package protection_test
 
 import (
+	"fmt"
 	"testing"
 
 	"chancery/dbstore/protection"
@@ -40,4 +41,22 @@ func FuzzOnlyTheWrittenHeadOpens(f *testing.F) {
 			expect.Equal(t, "its state", opened, state)
 		}
 	})
+}
+
+func TestLogIsCompactedBeyondTwiceItsRowsAndAMegabyte(t *testing.T) {
+	state := protection.State{Live: 100, Logged: 200 + 1<<20}
+	expect.Equal(t, "at the limit", state.NeedsCompaction(), false)
+
+	state.Logged++
+	expect.Equal(t, "beyond it", state.NeedsCompaction(), true)
+}
+
+func TestTruncatedHeadIsForged(t *testing.T) {
+	secret := protection.NewSecret([]byte("secret"))
+	written := secret.Authenticate(1, nil, protection.State{Generation: 1})
+
+	for _, length := range []int{1, len(written) - 1} {
+		_, err := secret.Open(protection.Head{Size: 1, Protection: written[:length]})
+		expect.ErrorIs(t, fmt.Sprintf("the first %d bytes", length), err, protection.ErrForged)
+	}
 }

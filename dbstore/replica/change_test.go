@@ -1,6 +1,8 @@
 package replica_test
 
 import (
+	"errors"
+	"fmt"
 	"testing"
 
 	"chancery/dbstore/replica"
@@ -57,4 +59,20 @@ func FuzzEachChange(f *testing.F) {
 			return nil
 		})
 	})
+}
+
+func TestMalformedChangeIsRefused(t *testing.T) {
+	schema := oneTable(t)
+	encoded := replica.Change{Table: schema[0], Old: []any{"a", nil, int64(1)}, New: []any{"b", nil, int64(1)}}.Append(nil)
+
+	for length := 1; length < len(encoded); length++ {
+		err := schema.EachChange(encoded[:length], func(replica.Change) error { return nil })
+		expect.Error(t, fmt.Sprintf("the first %d bytes", length), err, "malformed")
+	}
+
+	shortRow := replica.Change{Table: schema[0], Old: []any{"a"}}.Append(nil)
+	expect.Error(t, "an old row of one column", schema.EachChange(shortRow, nil), "has 1 columns")
+
+	refused := errors.New("refused")
+	expect.ErrorIs(t, "a refused change", schema.EachChange(encoded, func(replica.Change) error { return refused }), refused)
 }
