@@ -125,7 +125,7 @@ func (l *memoryLog) Prove(_ context.Context, old, size uint64) (tlog.TreeProof, 
 func (l *memoryLog) RecoveryOf(context.Context, uint64) (uint64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.recovery, nil
+	return l.recovery, l.failure("RecoveryOf")
 }
 
 func (l *memoryLog) Write(_ context.Context, rows ...audit.RowChange) error {
