@@ -1,0 +1,109 @@
+package certprofile_test
+
+import (
+	"bytes"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
+	"testing"
+	"time"
+
+	"chancery/ca/certprofile"
+	"chancery/ca/san"
+	"chancery/internal/dn"
+	"chancery/test/kit/csrtest"
+	"chancery/test/kit/expect"
+)
+
+func TestFirstExtensionOfAProfileCanFixAnAccount(t *testing.T) {
+	sid := typedNames("sid:S-1-5-21-1-2-3-1104")
+	written := san.AccountExtensions(sid, false)[0]
+	p := &certprofile.Profile{Extensions: []certprofile.Extension{{ID: certprofile.OID(written.Id), Value: written.Value}}}
+
+	expect.Equal(t, "the fixed accounts", p.FixedAccounts(), sid)
+}
+
+func TestOnlyNameOfACACannotBeAnAccount(t *testing.T) {
+	upn := san.AccountExtensions(typedNames("upn:ada@corp.example"), false)
+	_, err := certprofile.ParseCARequest(requestFor(upn...), serverProfile(t, ""))
+	expect.Error(t, "ParseCARequest", err, "a CA cannot have the name")
+}
+
+func TestSubjectIsShownInFullIfAnAttributeRepeats(t *testing.T) {
+	serialNumber := func(value string) pkix.AttributeTypeAndValue {
+		return pkix.AttributeTypeAndValue{Type: []int{2, 5, 4, 5}, Value: value}
+	}
+
+	for want, attributes := range map[string][]pkix.AttributeTypeAndValue{
+		"SERIALNUMBER=1":                {serialNumber("1")},
+		"serialNumber=2,serialNumber=1": {serialNumber("1"), serialNumber("2")},
+	} {
+		shown := must(certprofile.RequestedNames(csrtest.WithSubject(pkix.Name{ExtraNames: attributes}, x509.CertificateRequest{})))
+		expect.Equal(t, "the subject", shown, []string{want})
+	}
+}
+
+func TestVersionOfACSRIsNotNegative(t *testing.T) {
+	der := bytes.Replace(csrtest.Good(), []byte{2, 1, 0}, []byte{2, 1, 0xff}, 1)
+	_, err := certprofile.ParseCSR(der, serverProfile(t, ""))
+	expect.Error(t, "ParseCSR", err, "its version is -1")
+}
+
+func TestOnlyExtensionsBelowNetscapesArcAreIgnored(t *testing.T) {
+	arc := asn1.ObjectIdentifier{2, 16, 840, 1, 113730, 1}
+	expect.Boundary(t, "the OID", append(arc, 1), arc, func(id asn1.ObjectIdentifier) error {
+		return certprofile.CheckExtension(id, asn1.NullBytes, serverProfile(t, ""))
+	})
+}
+
+func TestEmptyPointIsAMalformedKey(t *testing.T) {
+	spki := csrtest.OtherSPKI(nil, []int{1, 2, 840, 10045, 2, 1}, []int{1, 2, 840, 10045, 3, 1, 7})
+	_, err := certprofile.ReadCSR(csrtest.WithKey(spki))
+	expect.Error(t, "ReadCSR", err, "the key is malformed")
+}
+
+func TestNamesOfAnExistingCertificateMustBeValid(t *testing.T) {
+	existing := &x509.Certificate{PublicKey: csrtest.ECKey().Public(), DNSNames: []string{"a..lab"}}
+	_, err := certprofile.RequestFor(existing, serverProfile(t, ""))
+	expect.Error(t, "RequestFor", err, "csr.subjectAltName")
+}
+
+func TestUnreadableRequestHasNoOmissions(t *testing.T) {
+	expect.Equal(t, "the omissions", certprofile.LeftOut(nil, csrtest.NewExternalCA(time.Now()).Cert.Raw), nil)
+}
+
+// Profiles that are built in code, and not read from JSON, can have such values.
+func TestValuesThatCannotBeEncodedAreReported(t *testing.T) {
+	unknownUsage := &certprofile.Profile{ExtKeyUsage: []string{"flying"}, ExtKeyUsageCritical: true}
+	expect.Error(t, "AddExtensions", unknownUsage.AddExtensions(&x509.Certificate{}), `"flying" is unknown`)
+
+	_, err := (&certprofile.Profile{Keys: []certprofile.KeyAlgorithm{"RSA-big"}}).Samples()
+	expect.Error(t, "Samples", err, `parsing "big"`)
+
+	spec := serverProfile(t, "").Spec
+	spec.Subject.Fixed = dn.Name{{Type: "colour", Value: "blue"}}
+	_, err = certprofile.New("fixed", spec)
+	expect.Error(t, "New", err, "subject: ")
+}
+
+func TestSampleWithAnImpossibleSubjectIsLeftOut(t *testing.T) {
+	possible := must(serverProfile(t, `"subject": {"take": ["C"], "permit": ["C=DE"]}`).Samples())
+	impossible := must(serverProfile(t, `"subject": {"take": ["C"], "permit": ["C=Germany"]}`).Samples())
+	expect.Equal(t, "the number of samples", len(impossible), len(possible)/2)
+}
+
+func TestCommonNameOfAServerIsAnAddressOnlyIfTheProfileAllowsThatOrHasNoNames(t *testing.T) {
+	for names, reason := range map[string]string{`{}`: "", `{"kinds": ["ip"]}`: "", `{"kinds": ["dns"]}`: "no names of kind ip"} {
+		p := serverProfile(t, `"subject": {"common_name": "any"}, "names": `+names)
+		_, err := p.SubjectOf(dn.Name{{Type: dn.CN, Value: "192.0.2.1"}}, nil)
+		expect.Outcome(t, "SubjectOf with the names "+names, err, reason)
+	}
+}
+
+func TestConstraintsOnOneKindRefuseNoRuleOfAnother(t *testing.T) {
+	limits := must(certprofile.ParseConstraints([]string{"dns:lab.internal"}, nil))
+
+	for rule, want := range map[string]bool{"ip:10.0.0.0/8": false, "dns:bank.internal": true} {
+		expect.Equal(t, "whether "+rule+" is refused", !limits.RefusesAll(must(certprofile.ParseNameRule(rule))).IsZero(), want)
+	}
+}

@@ -1,0 +1,62 @@
+package oldca_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"chancery/ca/oldca"
+	"chancery/test/kit/expect"
+	"chancery/test/kit/inject/filefaults"
+)
+
+func writeRecords(t *testing.T, content string) (path string) {
+	path = filepath.Join(t.TempDir(), "records")
+	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func TestLineOfADumpIsLimited(t *testing.T) {
+	const table = "COPY public.certificatedata (serialnumber, status) FROM stdin;\n1\t20\n\\.\n"
+
+	for size, reason := range map[int]string{8 << 20: "", 8<<20 + 1: "records:1: a line is longer than 8 MiB"} {
+		_, err := firstOf(oldca.EJBCA, writeRecords(t, strings.Repeat("-", size-1)+"\n"+table))
+		expect.Outcome(t, fmt.Sprint("a line of ", size, " bytes"), err, reason)
+	}
+}
+
+func TestMembersAreReadTwoLevelsDeep(t *testing.T) {
+	expect.Boundary(t, "the depth of the serial", 2, 3, func(depth int) error {
+		_, err := firstOf(oldca.CFSSL, writeRecords(t, strings.Repeat(`{"a": `, depth)+`{"serial": "1"`+strings.Repeat("}", depth+1)))
+		return err
+	})
+}
+
+func TestNestedMemberThatMaySayRevokedIsNotOverruled(t *testing.T) {
+	for record, reason := range map[string]string{
+		`{"serial": "1a", "old": {"revoked_at": "last winter"}, "revoked_at": "never"}`: "disagree about a revocation",
+		`{"serial": "1a", "old": {"status": "revoked"}, "status": "good"}`:              "disagree about a revocation",
+		`{"serial": "1a", "old": {"revoked_at": "never"}, "revoked_at": "never"}`:       "",
+	} {
+		_, err := firstOf(oldca.CSV, writeRecords(t, record))
+		expect.Outcome(t, record, err, reason)
+	}
+}
+
+func TestColumnRevokedDecidesBeforeTheStatus(t *testing.T) {
+	c, err := firstOf(oldca.CSV, writeRecords(t, "serial,revoked,status\n1a,yes,hold\n"))
+	expect.ErrorIs(t, "Read", err, nil)
+	expect.Equal(t, "the reason", c.Reason, 0)
+}
+
+func TestFolderOfCertificatesReportsEachFault(t *testing.T) {
+	path := writeRecords(t, crlListing(t, 1))
+	filefaults.EachFault(t, "Read", func() error {
+		_, err := firstOf(oldca.PEM, path)
+		return err
+	}, "os.statOrZero") // ReadFile needs the size only as a hint
+}
