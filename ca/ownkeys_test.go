@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"testing"
 
+	"chancery/ca"
 	"chancery/ca/revocation"
 	"chancery/hsmstore"
 	"chancery/hsmstore/softhsm"
@@ -24,7 +25,7 @@ func TestBlockKeyRefusesOwnKeys(t *testing.T) {
 }
 
 // nodeWithLostKeys returns a node whose keys are on no HSM.
-func nodeWithLostKeys(t *testing.T, h *catest.CA) *catest.Node {
+func nodeWithLostKeys(t *testing.T, h *catest.CA, views ...view) *catest.Node {
 	t.Helper()
 	records := must(h.DB.Cluster().Keys(t.Context()))
 	for i := range records {
@@ -38,9 +39,7 @@ func nodeWithLostKeys(t *testing.T, h *catest.CA) *catest.Node {
 	}))
 	t.Cleanup(func() { store.Close() })
 
-	cfg := h.Config("issuing", h.Now, h.DB.CA())
-	cfg.Keys = store
-	return must(catest.NewNode(t.Context(), cfg))
+	return (&fixture{h}).nodeWith(t, append(views, func(cfg *ca.Config) { cfg.Keys = store })...)
 }
 
 func TestRevokeIssuerRefusesWhenParentKeyIsLost(t *testing.T) {
