@@ -87,6 +87,11 @@ func newCourt() *court {
 // signedApproval returns that for a leaf of the tree, with the votes of some people.
 func (c *court) signedApproval(leaf int64, checkedBy string, voters ...*admin.OfficerKey) *approvalterms.SignedApproval {
 	parameters := must(approvalterms.With([]byte("{}"), approvalterms.Terms{Signatures: must(c.tree.Signatures("signing release"))}))
+	votes := c.votes(parameters, checkedBy, voters...)
+	return must(c.tree.Prove(approvalterms.SignedApproval{Votes: votes, Parameters: parameters}, leaf))
+}
+
+func (c *court) votes(parameters []byte, checkedBy string, voters ...*admin.OfficerKey) quorum.SignedApproval {
 	draft := admin.Terms{UserListDigest: c.userList.Digest(), PolicyDigest: c.userList.PolicyDigest()}
 	acts := []string{"sign-release release checked-by " + checkedBy}
 
@@ -98,7 +103,7 @@ func (c *court) signedApproval(leaf int64, checkedBy string, voters ...*admin.Of
 			Signature: must(key.SignVote(quorum.Approve, votes.Proposal)), Leaf: uint64(i),
 		})
 	}
-	return must(c.tree.Prove(approvalterms.SignedApproval{Votes: votes, Parameters: parameters}, leaf))
+	return votes
 }
 
 func (c *court) byBob(leaf int64) *approvalterms.SignedApproval {
@@ -226,4 +231,18 @@ func TestParseUseLimitsTheIndex(t *testing.T) {
 func TestUnreadableSignedApprovalIsRefused(t *testing.T) {
 	_, err := newCourt().sign("release", attributes("one"), &approvalterms.SignedApproval{})
 	expect.ErrorIs(t, "signing", err, quorum.ErrProposal)
+}
+
+func TestSensitiveUsageOfAnUnreadableCertificateNeedsAnApproval(t *testing.T) {
+	_, err := newCourt().Check("issuing", signlimit.NeededSignedApproval{Because: signlimit.SensitiveUsage}, []byte("damaged"), nil)
+	expect.Error(t, "Check", err, "signs a certificate with this usage (")
+}
+
+func TestTermsOfANewerVersionApproveNothing(t *testing.T) {
+	c := newCourt()
+	parameters := []byte(`{"terms":{"newer":1}}`)
+	w := &approvalterms.SignedApproval{Votes: c.votes(parameters, "approvers", c.people[1]), Parameters: parameters}
+
+	_, err := c.sign("release", attributes("one"), w)
+	expect.Error(t, "sign", err, "this version cannot read them")
 }

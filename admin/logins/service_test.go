@@ -189,3 +189,20 @@ func TestCodeMayBeTypedInAnyCaseAndWidth(t *testing.T) {
 		expect.Equal(t, "ParseCode of "+typed, logins.ParseCode(typed), want)
 	}
 }
+
+func TestLoginOfAnOfficerWithADamagedEntryIsAnError(t *testing.T) {
+	ada := quorum.Officer{Name: "ada"}
+	users := func(context.Context) (admin.History, error) {
+		return admin.History{Base: quorum.UserList{Officers: []quorum.Officer{ada}}}, nil
+	}
+	s := fakelogins.New(users, time.Now)
+
+	entry, err := sessions.EntryDigest(quorum.UserList{}, ada)
+	expect.ErrorIs(t, "EntryDigest", err, nil)
+	session := sessions.Session{Kind: sessions.Officer, Subject: "ada", Entry: entry}
+	expect.ErrorIs(t, "the login", logIn(t.Context(), s, "chl_ada", session), nil)
+
+	ada.Passkeys = []quorum.Passkey{{Label: "\xff"}}
+	_, err = s.Principal(t.Context(), "chl_ada")
+	expect.Error(t, "Principal", err, "the entry of officer ada")
+}

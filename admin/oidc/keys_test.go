@@ -156,3 +156,25 @@ func TestBearerFileIsSentOnlyIfItHasATokenOfTheIssuer(t *testing.T) {
 		expect.Equal(t, name+": the header", sent, c.sent)
 	}
 }
+
+func TestCallerWaitsForASlowIssuerOnlyWhenItsKeysAreOverADayOld(t *testing.T) {
+	cluster := idp.New(t)
+	cluster.Claims = map[string]any{"exp": now.AddDate(1, 0, 0).Unix()}
+	token := cluster.Token()
+
+	for age, waits := range map[time.Duration]bool{24 * time.Hour: false, 24*time.Hour + 1: true} {
+		synctest.Test(t, func(t *testing.T) {
+			client := func(*x509.CertPool) *http.Client {
+				return &http.Client{Transport: &slowKeys{id: "k1", key: cluster.Key}}
+			}
+			issuer := must(oidc.NewIssuer(oidc.Trust{Issuer: cluster.URL, KeysURL: "https://127.0.0.1/keys"}, client, true))
+			must(issuer.Verify(t.Context(), token, now))
+
+			start := time.Now()
+			must(issuer.Verify(t.Context(), token, now.Add(age)))
+			expect.Equal(t, "whether the caller waits after "+age.String(), time.Since(start) == 3*time.Second, waits)
+
+			synctest.Sleep(3 * time.Second) // the fetch ends
+		})
+	}
+}

@@ -1,6 +1,7 @@
 package quorum_test
 
 import (
+	"fmt"
 	"math"
 	"slices"
 	"testing"
@@ -106,4 +107,13 @@ func TestUserListVersionDoesNotWrapAround(t *testing.T) {
 	last.Version = math.MaxUint64
 	next := quorum.UserList{Quorum: 2, Officers: []quorum.Officer{{Name: "ada", SPKI: spkiOf("ada")}, {Name: "bob", SPKI: spkiOf("bob")}}}
 	expect.Error(t, "Follows", approveChange(last, next).Follows(last.Digest()), "cannot follow")
+}
+
+func TestChangeWithAnUnreadableProposalFollowsNothing(t *testing.T) {
+	first := newUserList()
+	change := approveChange(first, successor(first))
+	change.SignedApproval.Proposal = []byte("damaged")
+
+	_, cause := quorum.DecodeProposal(change.SignedApproval.Proposal)
+	expect.Error(t, "Follows", change.Follows(first.Digest()), fmt.Sprintf("version %d: %v", change.UserList.Version, cause))
 }

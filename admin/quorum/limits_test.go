@@ -54,26 +54,31 @@ func TestUserListIsValidUpToEachLimit(t *testing.T) {
 		list  func(n int) quorum.UserList
 	}{
 		{"officers", quorum.MaxOfficers, votersList},
+
 		{"the quorum", quorum.MaxQuorum, func(n int) quorum.UserList {
 			list := votersList(quorum.MaxQuorum + 1)
 			list.Quorum = n
 			return list
 		}},
+
 		{"the quorum of three voters", 3, func(n int) quorum.UserList {
 			list := votersList(3)
 			list.Quorum = n
 			return list
 		}},
+
 		{"the votes by CLI keys", 2, func(n int) quorum.UserList {
 			list := votersList(2)
 			list.CLI = n
 			return list
 		}},
+
 		{"the quorum of a group of two", 2, func(n int) quorum.UserList {
 			list := votersList(3)
 			list.Groups = []quorum.Group{{Name: "security", Quorum: n, Members: []string{"officer-0", "officer-1"}}}
 			return list
 		}},
+
 		{"groups", 16, func(n int) quorum.UserList {
 			list := votersList(2)
 			for i := range n {
@@ -81,6 +86,7 @@ func TestUserListIsValidUpToEachLimit(t *testing.T) {
 			}
 			return list
 		}},
+
 		{"origins", 4, func(n int) quorum.UserList {
 			list := votersList(2)
 			list.Origins = nil
@@ -89,6 +95,7 @@ func TestUserListIsValidUpToEachLimit(t *testing.T) {
 			}
 			return list
 		}},
+
 		{"roles", quorum.MaxRoles, func(n int) quorum.UserList {
 			list := votersList(3)
 			list.Officers[0].Roles = nil
@@ -97,6 +104,7 @@ func TestUserListIsValidUpToEachLimit(t *testing.T) {
 			}
 			return list
 		}},
+
 		{"passkeys", 8, func(n int) quorum.UserList {
 			list := votersList(2)
 			list.Officers[0].Passkeys = nil
@@ -108,6 +116,7 @@ func TestUserListIsValidUpToEachLimit(t *testing.T) {
 		}},
 	} {
 		expect.ErrorIs(t, fmt.Sprintf("Check with %s at %d", c.name, c.limit), c.list(c.limit).Check(), nil)
+
 		if c.list(c.limit+1).Check() == nil {
 			t.Errorf("Check with %s at %d = nil, want an error", c.name, c.limit+1)
 		}

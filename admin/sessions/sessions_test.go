@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/admin/sessions"
 	"chancery/test/kit/expect"
 )
@@ -23,4 +25,15 @@ func TestSessionExpiresWhenIdleOrOld(t *testing.T) {
 		s := sessions.Session{Created: now.Add(-c.age), Seen: now.Add(-c.idle)}
 		expect.Equal(t, fmt.Sprintf("Ended after %s, idle for %s", c.age, c.idle), s.Ended(now), c.want)
 	}
+}
+
+func TestTextThatCannotBeStoredOrReadIsAnError(t *testing.T) {
+	_, err := sessions.EntryDigest(quorum.UserList{}, quorum.Officer{Name: "\xff"})
+	expect.Error(t, "EntryDigest", err, "invalid UTF-8")
+
+	_, err = sessions.EncodeRoles(admin.Principal{User: "\xff"})
+	expect.Error(t, "EncodeRoles", err, "invalid UTF-8")
+
+	_, err = sessions.SignedOn("eve", `{"roles":`)
+	expect.Error(t, "SignedOn", err, "reading the roles of a session")
 }

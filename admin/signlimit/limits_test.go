@@ -2,6 +2,8 @@ package signlimit_test
 
 import (
 	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
 	"fmt"
 	"testing"
 	"time"
@@ -49,4 +51,33 @@ func TestMalformedCertificateIsNeitherApprovedNorDescribed(t *testing.T) {
 
 	names, _ := signlimit.Describe(truncated)
 	expect.Equal(t, "the names", names, nil)
+}
+
+func TestVersionOfAnEntryIsLimited(t *testing.T) {
+	expect.Boundary(t, "the version", 1<<32, 1<<32+1, func(version uint64) error {
+		_, err := signlimit.NewSet(signlimit.Entries{"signing k": {Version: version}})
+		return err
+	})
+}
+
+func TestCertificateIsReadUpToEachLimit(t *testing.T) {
+	read := func(extensions ...pkix.Extension) error {
+		_, err := signlimit.Like(tbs(func(c *x509.Certificate) {
+			*c = x509.Certificate{SerialNumber: c.SerialNumber, NotBefore: c.NotBefore, NotAfter: c.NotAfter, ExtraExtensions: extensions}
+		}))
+		return err
+	}
+
+	expect.Boundary(t, "the extensions", 256, 257, func(n int) error {
+		var extensions []pkix.Extension
+		for i := range n {
+			extensions = append(extensions, pkix.Extension{Id: asn1.ObjectIdentifier{1, 2, i}})
+		}
+		return read(extensions...)
+	})
+
+	expect.Boundary(t, "the bits of the key usage", 16, 17, func(n int) error {
+		bits := asn1.BitString{Bytes: make([]byte, (n+7)/8), BitLength: n}
+		return read(pkix.Extension{Id: asn1.ObjectIdentifier{2, 5, 29, 15}, Value: must(asn1.Marshal(bits))})
+	})
 }

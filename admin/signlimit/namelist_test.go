@@ -73,3 +73,12 @@ func TestWhichEntriesChangeWithTheNameList(t *testing.T) {
 	expect.Equal(t, "no list after an upgrade", changed(of040, signlimit.Needs{"old": {{CA: &signlimit.CA{}}}}), []string{"old"})
 	expect.Equal(t, "entries that an unrelated request changes", len(changed(of040, before)), 0)
 }
+
+func TestNewCAWithoutNamesLeavesTheNamesOfOthersAlone(t *testing.T) {
+	ca := func(limit signlimit.CA) []signlimit.Allowance { return []signlimit.Allowance{{CA: &limit}} }
+	inForce := signlimit.Entries{"issuer old": entry(ca(signlimit.CA{Names: []string{"dns:lab.example"}})...)}
+	before := signlimit.Needs{"issuer old": ca(signlimit.CA{UsesNameList: true})}
+	after := signlimit.Needs{"issuer old": before["issuer old"], "issuer new": ca(signlimit.CA{})}
+
+	expect.Equal(t, "the change", inForce.ChangeBetween(before, after), signlimit.Entries{"issuer new": entry(after["issuer new"]...)})
+}

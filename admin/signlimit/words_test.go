@@ -2,8 +2,12 @@ package signlimit_test
 
 import (
 	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
+	"encoding/hex"
 	"encoding/json/v2"
 	"fmt"
+	"strings"
 	"testing"
 
 	"chancery/admin/signlimit"
@@ -83,4 +87,14 @@ func TestApprovalInWordsShowsTheKeyAndAllNames(t *testing.T) {
 		approved.Key = "ab"
 		expect.Contains(t, "the words", approved.Words(), want)
 	}
+}
+
+func TestOfficersSeeTheEncodingOfAnUnknownName(t *testing.T) {
+	registeredID := []byte{0x30, 4, 0x88, 2, 42, 3}
+	a := must(signlimit.Like(tbs(func(c *x509.Certificate) {
+		c.ExtraExtensions = []pkix.Extension{{Id: asn1.ObjectIdentifier{2, 5, 29, 17}, Value: registeredID}}
+	})))
+
+	_, der, _ := strings.Cut(a.Words(), "the unknown names are among these extensions, in DER ")
+	expect.Contains(t, "the DER in "+a.Words(), der, hex.EncodeToString(registeredID))
 }

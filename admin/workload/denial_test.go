@@ -13,6 +13,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/workload"
 	"chancery/audit"
+	"chancery/test/fake/idp"
 	"chancery/test/kit/expect"
 )
 
@@ -199,4 +200,23 @@ func TestRevokeScopeRecordsWhoRevokedWhatAndWhy(t *testing.T) {
 	expect.Equal(t, "the entry", ledger.fields, map[audit.Tag]string{
 		audit.TagRequester: "officer:ada", audit.TagOutcome: "tokens-revoked", audit.TagReason: "login:k8s: leaked",
 	})
+}
+
+func TestFetchedKeysAreNotCalledPasted(t *testing.T) {
+	c := newCluster(t)
+	c.issuer.Sign = func(input string) string { return idp.Signature(c.issuer.Other, input) }
+
+	_, err := c.logIn()
+	denied, ok := errors.AsType[*workload.Denial](err)
+	if !ok || denied.Cause != "" {
+		t.Errorf("LogIn with an unknown key = %#v, want a denial without a cause", err)
+	}
+}
+
+func TestHolderWhoseNameCannotBeEncodedGetsNoToken(t *testing.T) {
+	c := newCluster(t)
+	c.Accounts["app"] = admin.Principal{Kind: admin.ByServiceAccount, Name: "app", Owner: "\xff", Credential: "app"}
+
+	_, err := c.LogIn(t.Context(), "approle", workload.Proof{RoleID: "app", SecretID: "app"})
+	expect.Error(t, "LogIn", err, "encoding a token")
 }

@@ -62,6 +62,7 @@ func TestAttack_WEB_21_Workloads(t *testing.T) {
 			i.Header = map[string]any{"alg": "none"}
 			i.Sign = func(string) string { return "" }
 		}, "not valid"},
+
 		"HMAC by the public key": {func(i *idp.Issuer) {
 			i.Header = map[string]any{"alg": "HS256"}
 			i.Sign = func(in string) string {
@@ -71,6 +72,7 @@ func TestAttack_WEB_21_Workloads(t *testing.T) {
 				return idp.B64(m.Sum(nil))
 			}
 		}, "not valid"},
+
 		"another issuer's key": {func(i *idp.Issuer) { i.Sign = func(in string) string { return idp.Signature(i.Other, in) } }, "no key"},
 		"another issuer":       {func(i *idp.Issuer) { i.Claims["iss"] = "https://evil.example" }, "no login"},
 		"another audience":     {func(i *idp.Issuer) { i.Claims["aud"] = "https://registry.example" }, "aud"},
@@ -90,6 +92,7 @@ func TestAttack_WEB_21_Workloads(t *testing.T) {
 			i := idp.New(t)
 			job(i)
 			c.spoil(i)
+
 			token, err := exchange(t, i, signingLogin(i, "example/app"))
 			expect.Error(t, "Exchange", err, c.cause)
 			expect.Equal(t, "whether there is a token", token != nil, false)

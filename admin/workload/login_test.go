@@ -1,6 +1,7 @@
 package workload_test
 
 import (
+	"context"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -16,9 +17,11 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/oidc"
+	"chancery/admin/policy"
 	"chancery/admin/workload"
 	"chancery/api/rbac"
 	"chancery/test/fake/idp"
+	"chancery/test/fake/stub"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/logintest"
@@ -378,4 +381,16 @@ func FuzzReadLogin(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestUnchangedLoginKeepsItsFetchedKeys(t *testing.T) {
+	c := newCluster(t)
+	policies := c.Config.Policies
+	c.Config.Policies = stub.Policies(func(ctx context.Context) (*policy.Set, error) { return must(policies.InForce(ctx)).With(), nil })
+	c.Service = workload.New(c.Config)
+
+	must(c.logIn())
+	asked := c.issuer.Asked()
+	must(c.logIn())
+	expect.Equal(t, "the requests to the issuer", c.issuer.Asked(), asked)
 }
