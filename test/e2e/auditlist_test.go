@@ -90,9 +90,9 @@ func TestSIEMFollowsTheAuditLog(whole *testing.T) {
 		})
 
 		request := filepath.Join(t.TempDir(), "request.json")
-		auditCommand(whole, s, 0, "recover", "--request", request, "--reason", "the database was restored")
+		recoverAuditLog(whole, s, 0, "--request", request, "--reason", "the database was restored")
 		signAsOfficers(whole, s, request)
-		auditCommand(whole, s, 0, "recover", "--warrant", request)
+		recoverAuditLog(whole, s, 0, "--warrant", request)
 		s.Start()
 
 		out := siem.run(7, "audit", "list", "--follow", "--cursor", siem.path("cursor"))

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
@@ -158,6 +159,10 @@ func TestStartWithoutHSMs(t *testing.T) {
 	s := site.New(t)
 	s.Start()
 	s.Stop()
+
+	// A start replaces the CRLs of earlier starts, which it tells from its own by the second in their numbers.
+	stopped := time.Now().Unix()
+	await.Until(t, "the next second", func() bool { return time.Now().Unix() > stopped })
 
 	// An empty folder is a module without its token.
 	for _, m := range []string{"alpha", "beta"} {

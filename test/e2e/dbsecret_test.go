@@ -19,7 +19,18 @@ import (
 // auditCommand runs a command of chancery audit on a node's files.
 func auditCommand(t *testing.T, s *site.Site, want int, args ...string) string {
 	t.Helper()
-	args = append([]string{"audit"}, args...)
+	return localCommand(t, s, want, append([]string{"audit"}, args...)...)
+}
+
+// recoverAuditLog is [auditCommand] for chancery recover audit-log-only.
+func recoverAuditLog(t *testing.T, s *site.Site, want int, args ...string) string {
+	t.Helper()
+	return localCommand(t, s, want, append([]string{"recover", "audit-log-only"}, args...)...)
+}
+
+func localCommand(t *testing.T, s *site.Site, want int, args ...string) string {
+	t.Helper()
+
 	out, code := program.Run(t, nil, program.Chancery, append(args, "--dir", s.Dir, "--config", s.OverlayFile)...)
 	if code != want {
 		t.Fatalf("chancery %s: exit code %d, want %d\n%s", strings.Join(args, " "), code, want, out)
@@ -301,7 +312,7 @@ func TestP14RecoveryWarnsOfARemovedProtection(t *testing.T) {
 	expect.ErrorIs(t, "removing the secret", os.Remove(s.SecretFile()), nil)
 
 	request := filepath.Join(t.TempDir(), "request.json")
-	auditCommand(t, s, 0, "recover", "--request", request, "--reason", "the database was put back")
+	recoverAuditLog(t, s, 0, "--request", request, "--reason", "the database was put back")
 	expect.Contains(t, "the request", s.ReadFile(request), "this database is not protected")
 }
 
@@ -325,16 +336,16 @@ func TestP14RecoverySkipsNoRevocationThatTheDatabaseRefuses(t *testing.T) {
 	}
 
 	request := filepath.Join(t.TempDir(), "request.json")
-	ask := []string{"recover", "--request", request, "--reason", "the database was put back"}
-	expect.Contains(t, "the request", auditCommand(t, s, 7, ask...), "the table machine refuses a row")
+	ask := []string{"--request", request, "--reason", "the database was put back"}
+	expect.Contains(t, "the request", recoverAuditLog(t, s, 7, ask...), "the table machine refuses a row")
 
 	s.SQL("DROP TRIGGER on_machine")
-	auditCommand(t, s, 0, ask...)
+	recoverAuditLog(t, s, 0, ask...)
 	signAsOfficers(t, s, request)
-	expect.Contains(t, "the recovery", auditCommand(t, s, 7, "recover", "--warrant", request), "revoking "+serial)
+	expect.Contains(t, "the recovery", recoverAuditLog(t, s, 7, "--warrant", request), "revoking "+serial)
 
 	s.SQL("DROP TRIGGER on_serial")
-	auditCommand(t, s, 0, "recover", "--warrant", request)
+	recoverAuditLog(t, s, 0, "--warrant", request)
 	s.Start()
 	s.AwaitRevoked(serial)
 	_, err := s.Issue(s.Client(), token, "shop.localhost")
@@ -350,7 +361,7 @@ func TestP14RecoveryRepairsRowsAndMissesNoEvent(t *testing.T) {
 	putBackAfter(t, s, func() { s.Command(0, "service-account", "revoke", "shop", "--reason", "it has leaked") })
 
 	request := filepath.Join(t.TempDir(), "request.json")
-	ask := []string{"recover", "--request", request, "--reason", "the database was put back"}
+	ask := []string{"--request", request, "--reason", "the database was put back"}
 
 	// The account's creation is in no list any more, so only a walk through all entries finds it.
 	const creation = " WHERE idx = (SELECT idx FROM kept)"
@@ -359,9 +370,9 @@ func TestP14RecoveryRepairsRowsAndMissesNoEvent(t *testing.T) {
 	s.SQL("UPDATE ledger_leaf SET kind = 4" + creation)
 
 	s.SQL("UPDATE machine SET id = 'foreign'")
-	auditCommand(t, s, 0, ask...)
+	recoverAuditLog(t, s, 0, ask...)
 	signAsOfficers(t, s, request)
-	expect.Contains(t, "the recovery", auditCommand(t, s, 0, "recover", "--warrant", request), "service account shop")
+	expect.Contains(t, "the recovery", recoverAuditLog(t, s, 0, "--warrant", request), "service account shop")
 
 	s.SQL("UPDATE ledger_leaf SET kind = 5" + creation + "; INSERT INTO ledger_lasting SELECT * FROM kept")
 	s.Start()

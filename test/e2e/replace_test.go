@@ -342,7 +342,7 @@ func TestP12ReplacementLosesOneVersion(t *testing.T) {
 	p.replace(0, "far", ledger, "--request", unused)
 	shown := program.Must(t, nil, program.Chancery,
 		append([]string{"approve", "sign", "--file", unused}, site.CommandLine{T: t, S: p.Site}.Officer("officer-1")...)...)
-	if !regexp.MustCompile(`(?s)come back .*removed +HSM alpha.*lost +key `+lost).MatchString(shown) || strings.Contains(shown, "{") {
+	if !regexp.MustCompile(`(?s)cannot be undone.*Removed +HSM alpha.*Lost +key `+lost).MatchString(shown) || strings.Contains(shown, "{") {
 		t.Errorf("an officer reads:\n%s", shown)
 	}
 

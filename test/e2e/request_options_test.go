@@ -150,7 +150,7 @@ func (e entrances) byCommand(ask api.IssueRequest) (string, error) {
 	flag("reason", ask.Reason != "", ask.Reason)
 	flag("replace-names", ask.ReplaceNames, "true")
 	flag("renewable", ask.Renewable, "true")
-	flag("lifetime", ask.Lifetime != 0, ask.Lifetime.String())
+	flag("valid-for", ask.Lifetime != 0, ask.Lifetime.String())
 	flag("not-before", !ask.NotBefore.IsZero(), ask.NotBefore.Format(time.RFC3339))
 	flag("not-after", !ask.NotAfter.IsZero(), ask.NotAfter.Format("2006-01-02 15:04"))
 

@@ -166,9 +166,9 @@ func TestWatch(test *testing.T) {
 			s.AwaitCosignedProof("", witness)
 		})
 		request := filepath.Join(test.TempDir(), "request.json")
-		auditCommand(test, s.Site, 0, "recover", "--request", request, "--reason", "the database was put back")
+		recoverAuditLog(test, s.Site, 0, "--request", request, "--reason", "the database was put back")
 		signAsOfficers(test, s.Site, request)
-		auditCommand(test, s.Site, 0, "recover", "--warrant", request)
+		recoverAuditLog(test, s.Site, 0, "--warrant", request)
 		s.Start()
 
 		expect.Equal(t, "the exit code", await.Receive(t, "the end of the watch", w.exited), 7)

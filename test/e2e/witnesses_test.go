@@ -118,9 +118,9 @@ func TestWitnesses(test *testing.T) {
 		s.Stop()
 		putBackAfter(test, s, func() { s.AwaitCosignedProof("", "one.example", "two.example") })
 		request := filepath.Join(test.TempDir(), "request.json")
-		auditCommand(test, s, 0, "recover", "--request", request, "--reason", "the database was put back")
+		recoverAuditLog(test, s, 0, "--request", request, "--reason", "the database was put back")
 		signAsOfficers(test, s, request)
-		auditCommand(test, s, 0, "recover", "--warrant", request)
+		recoverAuditLog(test, s, 0, "--warrant", request)
 
 		s.Start()
 		awaitWitnessFindings(s, "witness-contradicts one.example", "witness-contradicts two.example")
@@ -195,10 +195,10 @@ func TestWitnessProvesARollback(t *testing.T) {
 
 	// No journal explains the witness's checkpoint, so the request says what is missing.
 	request := filepath.Join(t.TempDir(), "request.json")
-	plan := auditCommand(t, s, 0, "recover", "--request", request, "--reason", "the machine was reverted")
+	plan := recoverAuditLog(t, s, 0, "--request", request, "--reason", "the machine was reverted")
 	expect.Contains(t, "the plan", plan, "WARNING: the CA signed a checkpoint")
 	signAsOfficers(t, s, request)
-	auditCommand(t, s, 0, "recover", "--warrant", request)
+	recoverAuditLog(t, s, 0, "--warrant", request)
 	s.Start()
 	awaitWitnessFindings(s, "witness-contradicts one.example")
 }
