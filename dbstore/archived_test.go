@@ -211,6 +211,8 @@ func TestArchivedHistoryIsReadLikeTheDatabase(t *testing.T) {
 	expect.Equal(t, "the closing entry of intent 3", read(n.store.Uses().Closing(ctx, 3)), 4)
 	expect.ErrorIs(t, "the closing entry of intent 5", errorOf(n.store.Uses().Closing(ctx, 5)), audit.ErrNotFound)
 	n.expectDecisions(0, audit.TileWidth, false)
+	expect.Equal(t, "whether the key was certified", read(n.store.CA().KeyCertified(ctx, later[0].SPKI)), true)
+	expect.Equal(t, "whether another key was", read(n.store.CA().KeyCertified(ctx, sampleHash)), false)
 
 	opened := func(q audit.OpeningQuery) []uint64 {
 		return indexesOf(n.openings(q), func(s audit.StoredOpenings) uint64 { return s.Index })

@@ -60,6 +60,9 @@ func TestOpeningNamesWhatIsInItsWay(t *testing.T) {
 	expect.Error(t, "an unreadable URL", errorOf(tables.Open(ctx, unreadableURL)), "the URL cannot be read")
 	expect.Error(t, "a snapshot of a missing file", errorOf(tables.OpenSnapshot(ctx, missing)), "database: stat")
 	expect.Error(t, "a snapshot of an unreadable URL", errorOf(tables.OpenSnapshot(ctx, unreadableURL)), "the URL cannot be read")
+	if url := ready(t); !strings.HasPrefix(url, "sqlite:") {
+		expect.Error(t, "another encoding", errorOf(tables.Open(ctx, url+"&client_encoding=LATIN1")), "client encoding must be UTF8")
+	}
 	expect.Equal(t, "the risks of an unreadable URL", dbstore.Exposed(unreadableURL), nil)
 }
 

@@ -13,6 +13,8 @@ import (
 	"chancery/dbstore"
 	"chancery/dbstore/tables"
 	"chancery/test/kit/expect"
+	"chancery/test/kit/inject"
+	"chancery/test/kit/inject/dbfaults"
 )
 
 // lineage is a database with certificates for the same names. Their serials count from 1.
@@ -195,6 +197,7 @@ func TestEachDeviceIsFoundOnce(t *testing.T) {
 }
 
 func TestValidCertificatesAreCountedFromNow(t *testing.T) {
+	dbfaults.Enable()
 	l := newLineage(t)
 	l.s.Inventory().ScaleDown(smallSteps)
 	noon := benchNow.Truncate(24 * time.Hour).Add(12 * time.Hour)
@@ -222,7 +225,11 @@ func TestValidCertificatesAreCountedFromNow(t *testing.T) {
 	}
 
 	valid := ca.Query{At: noon, Terms: []certsearch.Term{{Key: certsearch.ByState, Text: string(certsearch.Good)}}}
-	n, err := l.s.Inventory().Count(t.Context(), valid)
+	var n catalog.Count
+	err = inject.EachFault(t, "Count", func() (err error) {
+		n, err = l.s.Inventory().Count(t.Context(), valid)
+		return err
+	}, "inventory.(*Reader).places")
 	if want := (catalog.Count{Number: catalog.MaxSorted + 3}); err != nil || n != want {
 		t.Errorf("Count = %+v, %v; want %+v", n, err, want)
 	}

@@ -57,6 +57,12 @@ func TestEachStepOfASearchReportsEachFailedStatement(t *testing.T) {
 			_, _, err := inventory.Sorted(ctx, q, catalog.EndsFirst)
 			return err
 		})
+
+		q.Before = int64(model[len(model)-1].Done)
+		sweep("a later page of "+search, func() error {
+			_, _, err := inventory.Sorted(ctx, q, catalog.EndsLast)
+			return err
+		})
 	}
 
 	renewed := model[slices.IndexFunc(model, func(c *ca.Certificate) bool { return c.Renewed })]

@@ -1,11 +1,14 @@
 package cache_test
 
 import (
+	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"testing"
 
 	"chancery/dbstore/cache"
+	"chancery/test/kit/expect"
 )
 
 func tableOf(keys ...string) func(func(string)) error {
@@ -63,4 +66,11 @@ func TestFilterLoadsOnce(t *testing.T) {
 	if loads != 1 {
 		t.Errorf("got %d loads, want 1", loads)
 	}
+}
+
+func TestColumnReportsARowThatItCannotRead(t *testing.T) {
+	closed := func(_ context.Context, row func(*sql.Rows) error, _ string, _ ...any) error { return row(&sql.Rows{}) }
+
+	err := cache.Column(t.Context(), closed, "")(func(string) { t.Error("a key was added") })
+	expect.Error(t, "loading", err, "Scan called without calling Next")
 }

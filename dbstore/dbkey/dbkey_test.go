@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/hmac"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"testing"
 
@@ -75,4 +76,13 @@ func TestTruncatedValuesAreRefused(t *testing.T) {
 			expect.Error(t, fmt.Sprintf("the first %d bytes of %v", length, values), err, "malformed")
 		}
 	}
+}
+
+func TestEachCiphertextHasItsOwnSalt(t *testing.T) {
+	key := dbkey.New([]byte("secret"))
+	first, firstErr := key.Encrypt("label", nil)
+	second, secondErr := key.Encrypt("label", nil)
+
+	expect.ErrorIs(t, "Encrypt", errors.Join(firstErr, secondErr), nil)
+	expect.Equal(t, "whether the salts are equal", bytes.Equal(first[:8], second[:8]), false)
 }

@@ -60,3 +60,10 @@ func TestTruncatedHeadIsForged(t *testing.T) {
 		expect.ErrorIs(t, fmt.Sprintf("the first %d bytes", length), err, protection.ErrForged)
 	}
 }
+
+func TestPositionCommitsToEachRecordAndToItsEpoch(t *testing.T) {
+	first := protection.NewEpoch(protection.Position{}).Position
+
+	expect.Equal(t, "the same last record after others", first.After([]byte("a")).After(nil) == first.After([]byte("b")).After(nil), false)
+	expect.Equal(t, "two new epochs", first == protection.NewEpoch(protection.Position{}).Position, false)
+}
