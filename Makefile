@@ -14,7 +14,7 @@ STEPCA := bin/step-ca-v0.31.0/step-ca
 GOVULNCHECK := bin/govulncheck-v1.11.0/govulncheck
 ACTIONLINT := bin/actionlint-v1.7.12/actionlint
 SBOM := bin/cyclonedx-gomod-v1.10.0/cyclonedx-gomod
-NFPM := bin/nfpm-v2.49.2/nfpm
+NFPM := bin/nfpm-v2.48.0/nfpm
 
 .PHONY: run build build-optimized build-server build-tools clients check check-style vulncheck released soak fuzz screenshots docs diagrams site hsmfault
 .PHONY: faults faults-planted mutants quick test test-all test-area test-lane-1 test-lane-2 test-machine deps-lane-1 deps-lane-2
