@@ -206,3 +206,17 @@ func TestHintNamesADefaultConfigurationThatCannotBeRead(t *testing.T) {
 		return nil
 	}, "distro.Config", "userName", "accessAdvice", "os.(*File).Stat", "os.(*File).Close")
 }
+
+func TestRequestChoosesWhatFollowsTheLogin(t *testing.T) {
+	x := newExamination(t)
+	tokentest.Intercept(t, token.FunctionList(x.module)).Answer(tokentest.GenerateKeyPair, removed)
+
+	x.request.Qualify = true
+	heard := x.run()
+	expect.Contains(t, "the calls of a qualification", strings.Join(heard.announcements, ", "), "signature: C_GenerateKeyPair")
+	expect.Contains(t, "its problems", heard.problems(), "signature: CKR_DEVICE_REMOVED")
+
+	x.request.CleanUp = true
+	heard = x.run()
+	expect.Equal(t, "the last step of a clean-up", heard.steps[len(heard.steps)-1].Name, protocol.StepCleanUp)
+}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"chancery/hsmstore/journal"
+	"chancery/internal/safefile"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/inject/filefaults"
 )
@@ -121,4 +122,16 @@ func TestRecordIsRefusedUnlessTheNewPartIsDurable(t *testing.T) {
 		err := j.append(journal.Record{Kind: journal.KindIntent, Number: 5})
 		return errors.Join(err, j.f.Close())
 	}, "restoreFiles", "startWorker", "replaceFile", "os.(*File).Close") // a file that cannot be replaced only grows
+}
+
+func TestJournalThatIsRefusedDoesNotStayLocked(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "m1")
+	check(t, must(openJournal(path, "1")).f.Close())
+
+	_, err := openJournal(path, "2")
+	expect.Error(t, "openJournal of another token", err, path)
+
+	f := must(os.Open(path))
+	defer f.Close()
+	expect.ErrorIs(t, "the lock", safefile.LockWithin(f, 0), nil)
 }
