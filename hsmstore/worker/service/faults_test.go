@@ -206,3 +206,25 @@ func TestPartIsDroppedFromTheMomentThatItIsOldEnough(t *testing.T) {
 	_, err := s.dropPart(request)
 	expect.ErrorIs(t, "a part whose age is unknown", err, fs.ErrNotExist)
 }
+
+// logLines passes on what is logged, as far as there is room.
+type logLines chan string
+
+func (l logLines) Write(line []byte) (int, error) {
+	select {
+	case l <- string(line):
+	default:
+	}
+	return len(line), nil
+}
+
+func TestServiceWatchesTheUsesWhileItAccepts(t *testing.T) {
+	t.Setenv("CHANCERY_TEST_SIGNER_DEADLINE", "300ms")
+	s := following(t)
+	lines := make(logLines, 1)
+	s.log = slog.New(slog.NewTextHandler(lines, &slog.HandlerOptions{Level: slog.LevelError}))
+	obstruct(t, filepath.Join(s.folder.Journals(), "hsm-alpha.journal"))
+
+	serve(t, s)
+	expect.Contains(t, "the log", await.Receive(t, "the first comparison", lines), "could not be compared with the audit log")
+}

@@ -19,6 +19,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 
 	"chancery/hsmstore/awskms"
+	"chancery/hsmstore/device"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
 )
@@ -273,4 +274,20 @@ func TestDescriptionMustBeJSONThatFits(t *testing.T) {
 
 	_, isOurs := parseDescription(descriptionPrefix + `{"label":`)
 	expect.Equal(t, "whether a description that is cut short is ours", isOurs, false)
+}
+
+func TestKeyThatCannotBeReadIsNotReplicated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, scripts := scripted(answers{"DescribeKey": {invalid, enabled}}, nil)
+		expect.ErrorIs(t, "Generate", generateRoot(t.Context(), s), ErrRefused)
+		expect.Equal(t, "the replications", len(scripts[0].requests["ReplicateKey"]), 0)
+	})
+}
+
+func TestKeyWithoutAnAliasIsNotHealthy(t *testing.T) {
+	key := regionalKey{metadata: &types.KeyMetadata{KeyState: types.KeyStateEnabled}}
+	expect.Equal(t, "whether it is healthy", key.healthy(), false)
+
+	key.err = ErrDenied
+	expect.Equal(t, "its warning", key.warning("text"), device.Warning{Text: "text", Cause: ErrDenied.Error(), Blocking: true})
 }

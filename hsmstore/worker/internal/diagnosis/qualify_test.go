@@ -39,6 +39,10 @@ func TestProtectionsOfOtherDevicesAreReported(t *testing.T) {
 			func() { quirks.ShowAttribute(pkcs11.CKA_VALUE, "") },
 			sensitive, protocol.CheckSensitive, "true: reading CKA_VALUE",
 		},
+		"it generates no extractable keys": {
+			func() { quirks.AnswerFirst(tokentest.GenerateKeyPair, 1, pkcs11.CKR_TEMPLATE_INCONSISTENT) },
+			sensitive, protocol.CheckSensitive, "true: reading CKA_VALUE",
+		},
 		"it shows the private key": {
 			func() { quirks.ShowAttribute(pkcs11.CKA_VALUE, "x") },
 			sensitive, protocol.CheckSensitive, "false: reading CKA_VALUE",

@@ -3,6 +3,7 @@ package signer
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -87,6 +88,29 @@ func TestWorkerThatCannotAnswerEndsInOrder(t *testing.T) {
 	expect.Equal(t, "the PIN that it keeps", p.UserPIN, "")
 	expect.Equal(t, "its threads", runtime.GOMAXPROCS(0), 1)
 	expect.Equal(t, "its GOGC", debug.SetGCPercent(100), 50)
+}
+
+func TestWorkerEndsWhenTheServerHangsUp(t *testing.T) {
+	p := starting(t, workerWithToken(t).token.Module).child
+	ends := must(syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0))
+	defer syscall.Close(ends[1])
+	p.Conn = must(protocol.SocketOf(os.NewFile(uintptr(ends[0]), "socket")))
+	defer p.Conn.Close()
+
+	// The server hangs up once the worker has answered, and so is idle.
+	load := protocol.FinishFrame(append(protocol.NewFrame(1, protocol.OpLoad, 0), "{}"...))
+	p.Reader = bufio.NewReader(io.MultiReader(bytes.NewReader(load), afterAnswer(ends[1])))
+
+	keepRuntimeSettings(t)
+	expect.ErrorIs(t, "Main", Main(p), io.EOF)
+}
+
+// afterAnswer is an input that ends when something arrives at a socket.
+type afterAnswer int
+
+func (socket afterAnswer) Read([]byte) (int, error) {
+	_, err := syscall.Read(int(socket), make([]byte, 1))
+	return 0, cmp.Or(err, io.EOF)
 }
 
 func TestOnlyASoleNodeInServiceUsesTheLastAttempt(t *testing.T) {
