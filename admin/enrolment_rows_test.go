@@ -87,3 +87,11 @@ func TestEnrolmentWithoutRolesOnlyAddsPasskeys(t *testing.T) {
 	ada.Passkeys = openLink.Passkeys
 	expect.Equal(t, "the users", next.Officers, []quorum.Officer{ada})
 }
+
+func TestWithdrawnLinkIsRefusedBeforeItsPasskeyIsLookedAt(t *testing.T) {
+	link := openLink
+	link.State = admin.EnrolmentWithdrawn
+
+	_, err := newNode(t, nil).enrolmentsWith(link).AddPasskey(t.Context(), "secret", quorum.Passkey{})
+	expect.Error(t, "AddPasskey", err, "this link was used, withdrawn, or has expired")
+}

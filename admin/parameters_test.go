@@ -84,3 +84,8 @@ func TestGenesisWithUnreadableActsIsNotResumed(t *testing.T) {
 	genesis := audit.Leaf{Kind: audit.KindGenesis, Fields: audit.Fields{{Tag: audit.TagActs, Value: []byte{0, 9, 'a'}}}}
 	expect.ErrorIs(t, "ResumeGenesis", errorOf(admin.ResumeGenesis(genesis, nil)), audit.ErrLeaf)
 }
+
+func TestRequestThatIsNotJSONIsRefusedAsSuch(t *testing.T) {
+	err := newNode(t, nil).Check(t.Context(), admin.Ask{Action: testAction, Parameters: []byte(`{`)})
+	expect.Error(t, "Check", err, "parameters: not valid JSON")
+}
