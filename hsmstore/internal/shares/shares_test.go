@@ -12,11 +12,14 @@ import (
 	"chancery/admin"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/internal/approvalcheck"
+	"chancery/hsmstore/internal/scripttest"
 	"chancery/hsmstore/internal/shares"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/record"
 	"chancery/test/kit/expect"
 )
+
+func TestMain(m *testing.M) { scripttest.Main(m) }
 
 var errDatabase = errors.New("the database has failed")
 
@@ -33,7 +36,7 @@ func (d database) collector() *shares.Collector {
 }
 
 // untilRotation is a ceremony that takes one share, and fails when it is asked for new shares.
-var untilRotation = script{
+var untilRotation = scripttest.Script{
 	protocol.CmdOpen:     struct{}{},
 	protocol.CmdShareKey: protocol.OpenedForShares{Sets: []string{"set"}},
 	protocol.CmdShare:    protocol.ShareVerdict{Enough: true},
@@ -43,15 +46,17 @@ var untilRotation = script{
 func TestCollectionEndsWithItsFirstFailure(t *testing.T) {
 	for name, c := range map[string]struct {
 		database       database
-		ceremony       script
+		ceremony       scripttest.Script
 		ofGive, reason string
 	}{
 		"stored shares": {database{shares: errDatabase}, untilRotation, "", errDatabase.Error()},
-		"key":           {database{}, untilRotation.with(protocol.CmdShareKey, nil), "", failureOf(protocol.CmdShareKey)},
-		"share":         {database{}, untilRotation.with(protocol.CmdShare, nil), failureOf(protocol.CmdShare), "exited while officers"},
-		"login":         {database{}, untilRotation.with(protocol.CmdJoin, nil), "", failureOf(protocol.CmdJoin)},
-		"officers":      {database{officers: errDatabase}, untilRotation, "", errDatabase.Error()},
-		"new shares":    {database{}, untilRotation, "", failureOf(protocol.CmdNewShares)},
+		"key":           {database{}, untilRotation.With(protocol.CmdShareKey, nil), "", scripttest.FailureOf(protocol.CmdShareKey)},
+		"share": {
+			database{}, untilRotation.With(protocol.CmdShare, nil), scripttest.FailureOf(protocol.CmdShare), "exited while officers",
+		},
+		"login":      {database{}, untilRotation.With(protocol.CmdJoin, nil), "", scripttest.FailureOf(protocol.CmdJoin)},
+		"officers":   {database{officers: errDatabase}, untilRotation, "", errDatabase.Error()},
+		"new shares": {database{}, untilRotation, "", scripttest.FailureOf(protocol.CmdNewShares)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			collector := c.database.collector()
@@ -59,7 +64,7 @@ func TestCollectionEndsWithItsFirstFailure(t *testing.T) {
 				expect.Outcome(t, "Give", collector.Give(t.Context(), waiting.ID, "ada", "set", nil), c.ofGive)
 			}}
 
-			expect.Error(t, "Collect", collector.Collect(t.Context(), hsmconfig.HSM{}, c.ceremony.start(t), activation), c.reason)
+			expect.Error(t, "Collect", collector.Collect(t.Context(), hsmconfig.HSM{}, c.ceremony.Start(t), activation), c.reason)
 			expect.Equal(t, "the collections afterwards", collector.Collecting(), []shares.Collection{})
 		})
 	}
@@ -74,8 +79,8 @@ func TestRefusedShareDoesNotCount(t *testing.T) {
 		expect.Equal(t, "the officers who have given a share", collector.Collecting()[0].Have, []string{})
 	}}
 
-	refusing := untilRotation.with(protocol.CmdShare, protocol.ShareVerdict{Why: "it is not a share"})
-	expect.ErrorIs(t, "Collect", collector.Collect(ctx, hsmconfig.HSM{}, refusing.start(t), activation), context.Canceled)
+	refusing := untilRotation.With(protocol.CmdShare, protocol.ShareVerdict{Why: "it is not a share"})
+	expect.ErrorIs(t, "Collect", collector.Collect(ctx, hsmconfig.HSM{}, refusing.Start(t), activation), context.Canceled)
 }
 
 func TestWaitsAtDevicesAreListedInOrderAndTakeNoShares(t *testing.T) {

@@ -14,21 +14,31 @@ import (
 	"testing"
 
 	"chancery/audit"
+	"chancery/hsmstore/internal/scripttest"
 	"chancery/hsmstore/internal/transfer"
 	"chancery/hsmstore/protocol"
 	"chancery/test/kit/expect"
 )
+
+func TestMain(m *testing.M) { scripttest.Main(m) }
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
 
 var (
 	none    = struct{}{}
 	discard = slog.New(slog.DiscardHandler)
 	token   = protocol.TokenInfo{Serial: "1", Mechanisms: []uint{protocol.MechAESKeyWrapPad, protocol.MechRSAAESKeyWrap}}
 
-	source = script{
+	source = scripttest.Script{
 		protocol.CmdOpen: token, protocol.CmdTransport: none, protocol.CmdImportKEKs: none, protocol.CmdHopImport: none,
 		protocol.CmdWrapTest: none, protocol.CmdWrap: []protocol.WrappedKey{{Blob: []byte("blob")}},
 	}
-	recipient = script{
+	recipient = scripttest.Script{
 		protocol.CmdOpen: token, protocol.CmdBackupOpen: []any{none}, protocol.CmdBackupTest: none, protocol.CmdBackupDrop: none,
 	}
 )
@@ -41,16 +51,16 @@ func newKey(t *testing.T) (*ecdsa.PrivateKey, protocol.KeyObject) {
 	return private, protocol.KeyObject{Name: "key", Algorithm: "P-256", SPKI: spki}
 }
 
-func targetOf(key protocol.KeyObject) script {
-	return script{
+func targetOf(key protocol.KeyObject) scripttest.Script {
+	return scripttest.Script{
 		protocol.CmdOpen: token, protocol.CmdNewKEKs: []any{}, protocol.CmdHopPair: []any{}, protocol.CmdUnwrapTest: none,
 		protocol.CmdUnwrap: []protocol.CreatedKey{{SPKI: key.SPKI}},
 	}
 }
 
 // copyKey copies a key between two processes. reported is the result of recording the copy.
-func copyKey(t *testing.T, from, to script, key protocol.KeyObject, reported error) error {
-	src, err := transfer.OpenSource(t.Context(), from.launcher(t), "", protocol.Approval{})
+func copyKey(t *testing.T, from, to scripttest.Script, key protocol.KeyObject, reported error) error {
+	src, err := transfer.OpenSource(t.Context(), from.Launcher(t), "", protocol.Approval{})
 	if err != nil {
 		return err
 	}
@@ -61,20 +71,20 @@ func copyKey(t *testing.T, from, to script, key protocol.KeyObject, reported err
 
 	report := func(protocol.KeyObject, string, protocol.CreatedKey) error { return reported }
 	copier := transfer.NewCopier(discard)
-	return copier.Copy(t.Context(), src, to.launcher(t), "", protocol.Approval{}, []protocol.KeyObject{key}, report)
+	return copier.Copy(t.Context(), src, to.Launcher(t), "", protocol.Approval{}, []protocol.KeyObject{key}, report)
 }
 
 func TestCopyReportsEachFailedCommand(t *testing.T) {
 	_, key := newKey(t)
 	target := targetOf(key)
-	try := func(from, to script) error { return copyKey(t, from, to, key, nil) }
+	try := func(from, to scripttest.Script) error { return copyKey(t, from, to, key, nil) }
 
 	expect.ErrorIs(t, "without a failure", try(source, target), nil)
 	for command := range source {
-		expect.Error(t, "a failure at the source", try(source.with(command, nil), target), failureOf(command))
+		expect.Error(t, "a failure at the source", try(source.With(command, nil), target), scripttest.FailureOf(command))
 	}
 	for command := range target {
-		expect.Error(t, "a failure at the target", try(source, target.with(command, nil)), failureOf(command))
+		expect.Error(t, "a failure at the target", try(source, target.With(command, nil)), scripttest.FailureOf(command))
 	}
 
 	expect.ErrorIs(t, "a failed report", copyKey(t, source, target, key, io.EOF), io.EOF)
@@ -90,18 +100,18 @@ func TestCopyNeedsAKnownAndStrictMethod(t *testing.T) {
 		{Way: len(protocol.Ways)}:     "no wrapping method works",
 		{Weak: true}:                  "ignores CKA_UNWRAP_TEMPLATE",
 	} {
-		err := copyKey(t, source, targetOf(key).with(protocol.CmdUnwrapTest, verdict), key, nil)
+		err := copyKey(t, source, targetOf(key).With(protocol.CmdUnwrapTest, verdict), key, nil)
 		expect.Outcome(t, "Copy", err, reason)
 	}
 }
 
-func backUp(t *testing.T, from, to script, key protocol.KeyObject) (log string, err error) {
-	src, err := transfer.OpenSource(t.Context(), from.launcher(t), "", protocol.Approval{})
+func backUp(t *testing.T, from, to scripttest.Script, key protocol.KeyObject) (log string, err error) {
+	src, err := transfer.OpenSource(t.Context(), from.Launcher(t), "", protocol.Approval{})
 	check(t, err)
 	defer src.End()
 
 	var logged strings.Builder
-	r := &transfer.Recipient{Name: "far", Proc: to.start(t)}
+	r := &transfer.Recipient{Name: "far", Proc: to.Start(t)}
 	wrapped, err := r.Wrap(t.Context(), src, []protocol.KeyObject{key}, slog.New(slog.NewTextHandler(&logged, nil)))
 	if err == nil {
 		expect.Equal(t, "the blob", string(wrapped[0].Blob), "blob")
@@ -113,23 +123,23 @@ func TestBackupReportsEachFailedCommandAndRemovesItsKEKs(t *testing.T) {
 	_, key := newKey(t)
 
 	// This recipient keeps its KEKs, so that the log shows whether it was asked to destroy them.
-	keeps := recipient.with(protocol.CmdBackupDrop, nil)
+	keeps := recipient.With(protocol.CmdBackupDrop, nil)
 	unknownWay := protocol.BackupVerdict{Way: len(protocol.Ways)}
 	for name, c := range map[string]struct {
-		from, to script
+		from, to scripttest.Script
 		reason   string
 		removes  bool
 	}{
 		"no failure":    {source, keeps, "", false},
-		"transport key": {source.with(protocol.CmdTransport, nil), keeps, failureOf(protocol.CmdTransport), false},
-		"KEKs":          {source, keeps.with(protocol.CmdBackupOpen, nil), failureOf(protocol.CmdBackupOpen), false},
-		"throwaway key": {source.with(protocol.CmdWrapTest, nil), keeps, failureOf(protocol.CmdWrapTest), true},
-		"verdict":       {source, keeps.with(protocol.CmdBackupTest, nil), failureOf(protocol.CmdBackupTest), true},
-		"wrapping":      {source.with(protocol.CmdWrap, nil), keeps, failureOf(protocol.CmdWrap), true},
+		"transport key": {source.With(protocol.CmdTransport, nil), keeps, scripttest.FailureOf(protocol.CmdTransport), false},
+		"KEKs":          {source, keeps.With(protocol.CmdBackupOpen, nil), scripttest.FailureOf(protocol.CmdBackupOpen), false},
+		"throwaway key": {source.With(protocol.CmdWrapTest, nil), keeps, scripttest.FailureOf(protocol.CmdWrapTest), true},
+		"verdict":       {source, keeps.With(protocol.CmdBackupTest, nil), scripttest.FailureOf(protocol.CmdBackupTest), true},
+		"wrapping":      {source.With(protocol.CmdWrap, nil), keeps, scripttest.FailureOf(protocol.CmdWrap), true},
 
-		"no method":      {source, keeps.with(protocol.CmdBackupTest, protocol.BackupVerdict{Way: -1}), "no wrapping method", true},
-		"unknown method": {source, keeps.with(protocol.CmdBackupTest, unknownWay), "no wrapping", true},
-		"weak method":    {source, keeps.with(protocol.CmdBackupTest, protocol.BackupVerdict{Weak: []string{"A"}}), "different A", true},
+		"no method":      {source, keeps.With(protocol.CmdBackupTest, protocol.BackupVerdict{Way: -1}), "no wrapping method", true},
+		"unknown method": {source, keeps.With(protocol.CmdBackupTest, unknownWay), "no wrapping", true},
+		"weak method":    {source, keeps.With(protocol.CmdBackupTest, protocol.BackupVerdict{Weak: []string{"A"}}), "different A", true},
 	} {
 		log, err := backUp(t, c.from, c.to, key)
 		expect.Outcome(t, name, err, c.reason)
@@ -142,15 +152,15 @@ func TestBackupReportsEachFailedCommandAndRemovesItsKEKs(t *testing.T) {
 }
 
 func TestTrialOfARecipientReportsEachFailedCommand(t *testing.T) {
-	forAllTypes := recipient.with(protocol.CmdBackupOpen, []any{none, none, none})
-	for reason, to := range map[string]script{
-		"":                                forAllTypes,
-		failureOf(protocol.CmdBackupOpen): forAllTypes.with(protocol.CmdBackupOpen, nil),
-		failureOf(protocol.CmdBackupTest): forAllTypes.with(protocol.CmdBackupTest, nil),
+	forAllTypes := recipient.With(protocol.CmdBackupOpen, []any{none, none, none})
+	for reason, to := range map[string]scripttest.Script{
+		"": forAllTypes,
+		scripttest.FailureOf(protocol.CmdBackupOpen): forAllTypes.With(protocol.CmdBackupOpen, nil),
+		scripttest.FailureOf(protocol.CmdBackupTest): forAllTypes.With(protocol.CmdBackupTest, nil),
 	} {
-		src, err := transfer.OpenSource(t.Context(), source.launcher(t), "", protocol.Approval{})
+		src, err := transfer.OpenSource(t.Context(), source.Launcher(t), "", protocol.Approval{})
 		check(t, err)
-		r := &transfer.Recipient{Proc: to.start(t)}
+		r := &transfer.Recipient{Proc: to.Start(t)}
 		expect.Outcome(t, "Test", r.Test(t.Context(), src, discard), reason)
 		src.End()
 	}
@@ -169,24 +179,24 @@ func TestProofPassesOnlyWithAValidSignatureAndNoWeakness(t *testing.T) {
 	}
 
 	proofs := []protocol.BackupProof{{Signature: sign(0)}, {Signature: sign(0)}, {Signature: sign(2), Weak: []string{"A"}}, {}}
-	checks, _, err := transfer.RunProof(t.Context(), recipient.with(protocol.CmdProve, proofs).start(t), q)
+	checks, _, err := transfer.RunProof(t.Context(), recipient.With(protocol.CmdProve, proofs).Start(t), q)
 	check(t, err)
 	for i, why := range []string{"", "does not verify", "comes out with another A", `"unknown"`} {
 		expect.Equal(t, "whether the proof passes", checks[i].OK, why == "")
 		expect.Contains(t, "the reason", checks[i].Why, why)
 	}
 
-	_, _, err = transfer.RunProof(t.Context(), recipient.start(t), q)
-	expect.Error(t, "RunProof", err, failureOf(protocol.CmdProve))
+	_, _, err = transfer.RunProof(t.Context(), recipient.Start(t), q)
+	expect.Error(t, "RunProof", err, scripttest.FailureOf(protocol.CmdProve))
 }
 
 func TestLimitsOfAnImport(t *testing.T) {
 	var pair transfer.ImportPair
 	open := func(reply any) (err error) {
-		pair, err = transfer.NewImportPair(t.Context(), recipient.with(protocol.CmdImportPair, reply).start(t), "alpha")
+		pair, err = transfer.NewImportPair(t.Context(), recipient.With(protocol.CmdImportPair, reply).Start(t), "alpha")
 		return err
 	}
-	expect.Error(t, "a failed command", open(nil), failureOf(protocol.CmdImportPair))
+	expect.Error(t, "a failed command", open(nil), scripttest.FailureOf(protocol.CmdImportPair))
 	expect.Error(t, "no wrapping key", open(none), "wrapping key of HSM alpha: ")
 
 	withBits := func(bits uint) error {

@@ -1,4 +1,5 @@
-package transfer_test
+// Package scripttest plays a ceremony process from a script, for the tests of the packages that talk to one.
+package scripttest
 
 import (
 	"bufio"
@@ -15,11 +16,11 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// script has the reply of a ceremony process to each command. Any other command ends the process.
-type script map[byte]any
+// Script has the reply of a ceremony process to each command. Any other command ends the process.
+type Script map[byte]any
 
-// TestMain plays a ceremony process, whose script is in its environment.
-func TestMain(m *testing.M) {
+// Main is the TestMain of a package that uses scripts. As a child process, it plays the script in its environment.
+func Main(m *testing.M) {
 	if len(os.Args) < 2 || os.Args[1] != protocol.CeremonyCommand {
 		os.Exit(m.Run())
 	}
@@ -42,7 +43,7 @@ func play(socket *os.File) error {
 		}
 		reply, known := replies[command.Op]
 		if !known {
-			return errors.New(failureOf(command.Op))
+			return errors.New(FailureOf(command.Op))
 		}
 		if err := protocol.WriteJSON(socket, command.ID, protocol.StatusOK, reply); err != nil {
 			return err
@@ -50,7 +51,8 @@ func play(socket *os.File) error {
 	}
 }
 
-func failureOf(command byte) string { return fmt.Sprintf("command %d has failed", command) }
+// FailureOf is the message with which a command ends a process that has no reply to it.
+func FailureOf(command byte) string { return fmt.Sprintf("command %d has failed", command) }
 
 func check(t *testing.T, err error) {
 	t.Helper()
@@ -59,8 +61,8 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// with returns the script with another reply to a command, or with none for nil.
-func (s script) with(command byte, reply any) script {
+// With returns the script with another reply to a command, or with none for nil.
+func (s Script) With(command byte, reply any) Script {
 	changed := maps.Clone(s)
 	changed[command] = reply
 	if reply == nil {
@@ -69,7 +71,8 @@ func (s script) with(command byte, reply any) script {
 	return changed
 }
 
-func (s script) launcher(t *testing.T) process.Launcher {
+// Launcher starts processes that play the script, as the HSM alpha.
+func (s Script) Launcher(t *testing.T) process.Launcher {
 	text, err := json.Marshal(s)
 	check(t, err)
 	module := filepath.Join(t.TempDir(), "module.so")
@@ -78,8 +81,9 @@ func (s script) launcher(t *testing.T) process.Launcher {
 	return process.Launcher{HSM: hsmconfig.HSM{Name: "alpha", Module: module, DeviceSO: true, Env: []string{"SCRIPT=" + string(text)}}}
 }
 
-func (s script) start(t *testing.T) *process.Ceremony {
-	c, err := process.StartCeremony(t.Context(), s.launcher(t), "", protocol.Approval{}, false)
+// Start starts such a process, which ends with the test.
+func (s Script) Start(t *testing.T) *process.Ceremony {
+	c, err := process.StartCeremony(t.Context(), s.Launcher(t), "", protocol.Approval{}, false)
 	check(t, err)
 	t.Cleanup(c.End)
 	return c
