@@ -136,10 +136,8 @@ func TestManyHSMs(t *testing.T) {
 		t.Errorf("the load is not even: %v", calls)
 	}
 
-	l := f.loading(t, 4*manyHSMs)
-	l.more(t, 200)
-	// Half of the members are lost at once. A call has three attempts, and kills one after another could follow it from member to
-	// member on a busy machine. So all of them fall silent first.
+	// Half of the members are lost at once. A call has three attempts, and on a busy machine two of them can be late on healthy members.
+	// The last one goes to the member that has answered most recently. So the lost ones fall silent before the calls begin.
 	starts := map[string]uint64{}
 	var lost []*os.Process
 	for i, m := range f.HSMs {
@@ -151,7 +149,9 @@ func TestManyHSMs(t *testing.T) {
 	for _, worker := range lost {
 		must(worker.Signal(syscall.SIGSTOP))
 	}
-	l.more(t, l.done.Load()+200)
+
+	l := f.loading(t, 4*manyHSMs)
+	l.more(t, 400)
 	for _, worker := range lost {
 		must(worker.Kill())
 	}
