@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"time"
 
 	"chancery/admin"
 	"chancery/audit"
@@ -118,6 +119,80 @@ func (s StoreHooks) Waiting() (begun int64, running int) {
 	return s.signingPath.begun.Load(), running
 }
 
+// OwnIntents returns how many intents this process means to close itself.
+func (s StoreHooks) OwnIntents() (n int) {
+	for range s.signingPath.ownIntents.Range {
+		n++
+	}
+	return n
+}
+
+// Supervised reports whether workers are being started for an HSM.
+func (s StoreHooks) Supervised(hsmName string) bool {
+	m := s.cluster.hsm(hsmName)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
+	if m.run == nil {
+		return false
+	}
+	select {
+	case <-m.run.ended:
+		return false
+	default:
+		return true
+	}
+}
+
+// Sync applies what the other nodes have decided.
+func (s StoreHooks) Sync(ctx context.Context) error { return s.coordinator.sync(ctx) }
+
+// TakeSyncRequest reports whether the store has asked for a [StoreHooks.Sync] since the last call.
+func (s StoreHooks) TakeSyncRequest() bool {
+	select {
+	case <-s.cluster.syncRequests:
+		return true
+	default:
+		return false
+	}
+}
+
+// CheckPeriodically is the hourly drift check.
+func (s StoreHooks) CheckPeriodically(ctx context.Context) { s.Drift.verifyAndLog(ctx) }
+
+// CheckWarnings is the drift check that follows a change of a module's warnings.
+func (s StoreHooks) CheckWarnings(ctx context.Context) { s.Drift.verifyIfWarningsChanged(ctx) }
+
+// DriftIsOutdated reports whether the next drift check is brought forward.
+func (s StoreHooks) DriftIsOutdated() bool { return s.Drift.outdated() }
+
+// HSMHooks are the estimates by which an HSM is chosen and probed.
+type HSMHooks struct{ hsm *hsm }
+
+// HSM returns those of one HSM.
+func (s StoreHooks) HSM(name string) HSMHooks { return HSMHooks{s.cluster.hsm(name)} }
+
+// Latency returns how long a signature is expected to take.
+func (h HSMHooks) Latency() time.Duration { return time.Duration(h.hsm.latency.Load()) }
+
+// SetLatency changes that.
+func (h HSMHooks) SetLatency(d time.Duration) { h.hsm.latency.Store(int64(d)) }
+
+// LastUse returns when the HSM last gave a good answer.
+func (h HSMHooks) LastUse() time.Time { return time.Unix(0, h.hsm.lastUse.Load()) }
+
+// BulkSlots returns how many bulk signatures may be in progress beside others.
+func (s StoreHooks) BulkSlots() int { return s.cluster.bulkSlots() }
+
+// StatsForTest returns the counters of an HSM whose signatures took these times.
+func StatsForTest(times ...time.Duration) HSMStats {
+	var counter signatureCounter
+	for _, took := range times {
+		counter.Signed(Use{}, took)
+	}
+	return counter.Snapshot()
+}
+
 // GenesisOfOld is a genesis as it was before HSMs generated checkpoint keys of their own: one key for all of them.
 func (s StoreHooks) GenesisOfOld(ctx context.Context, grant *admin.Grant, g audit.Genesis, checkpoint KeySpec, more ...KeySpec) error {
 	return s.Bootstrap.genesis(ctx, grant, g, append([]KeySpec{checkpoint}, more...))
@@ -168,10 +243,7 @@ func NodeForTest(ctx context.Context, nodes *Nodes, standing Standing, state Sta
 	return NodeHooks{ForTest(s), k, m}
 }
 
-// Sync applies what the other nodes have decided.
-func (n NodeHooks) Sync(ctx context.Context) error { return n.coordinator.sync(ctx) }
-
-// AwaitSyncRequest waits until the store asks for a [NodeHooks.Sync].
+// AwaitSyncRequest waits until the store asks for a [StoreHooks.Sync].
 func (n NodeHooks) AwaitSyncRequest() { <-n.cluster.syncRequests }
 
 // Lock takes the lock for operations on keys and HSMs.

@@ -1,5 +1,5 @@
 // Package storetest gives tests a store on SoftHSM tokens, with an audit log in memory. Their TestMain calls worker.RunIfWorker first, and
-// [RemoveTemplate] last.
+// [RemoveTemplate] last. To inject faults, [Simulate] gives a store on simulated HSMs instead.
 package storetest
 
 import (
@@ -32,6 +32,8 @@ type Cluster struct {
 	Ledger *audit.Ledger
 	Store  *hsmstore.Store
 	Log    *LogBuffer
+
+	Shared, KeepRecent bool // see audit.Options
 }
 
 // Empty returns a cluster without HSMs or entries.
@@ -100,7 +102,7 @@ var template = sync.OnceValues(func() (*Cluster, error) {
 // Open opens audit log and store on what c has.
 func (c *Cluster) Open(ctx context.Context, change ...func(*hsmstore.Config)) (stop func(), err error) {
 	log := slog.New(slog.NewTextHandler(c.Log, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	c.Ledger, err = audit.Open(ctx, c.DB, audit.Options{Node: "n1", Build: "test", Log: log})
+	c.Ledger, err = audit.Open(ctx, c.DB, audit.Options{Node: "n1", Build: "test", Log: log, Shared: c.Shared, KeepRecent: c.KeepRecent})
 	if err != nil {
 		return nil, err
 	}
@@ -173,11 +175,7 @@ func Copy(t testing.TB) *Cluster {
 		c.HSMs = append(c.HSMs, Layout(c.Dir, m.Name))
 	}
 
-	from.DB.Mu.Lock()
-	c.DB.StoredHead = from.DB.StoredHead
-	c.DB.StoredLeaves = append([][]byte(nil), from.DB.StoredLeaves...)
-	c.DB.Applied = append([]audit.RowChange(nil), from.DB.Applied...)
-	from.DB.Mu.Unlock()
+	c.DB.copyFrom(from.DB)
 	return c
 }
 

@@ -2,7 +2,6 @@ package storetest
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -17,7 +16,9 @@ import (
 // Memory is an audit.Storage that forgets at exit and fails on command: the tests of the store look at what the store hands to the audit
 // log and at what happens when the log fails. TestOnDatabase runs the same journey on the real storage.
 type Memory struct {
-	Mu               sync.Mutex // guards all fields
+	Steps *Steps // if not nil: each read and write is one of them
+
+	Mu               sync.Mutex // guards all fields below
 	StoredHead       audit.Head
 	StoredLeaves     [][]byte
 	Applied          []audit.RowChange
@@ -25,6 +26,7 @@ type Memory struct {
 	Lose             bool                        // the next Update is committed and reported as failed
 	Refuse           func(audit.RowChange) error // if not nil: asked about each row change
 	TilesErr         error                       // if not nil: why no tile can be read, as when the archive is unavailable
+	DeadNodes        []string
 
 	open   map[uint64]audit.StoredLeaf
 	closed map[uint64]audit.Kind
@@ -37,6 +39,16 @@ func newMemory() *Memory {
 	return &Memory{open: map[uint64]audit.StoredLeaf{}, closed: map[uint64]audit.Kind{}, nonces: map[[2][32]byte][32]byte{}}
 }
 
+// copyFrom copies the entries and rows of a database that has neither open intents nor a full tile.
+func (m *Memory) copyFrom(from *Memory) {
+	from.Mu.Lock()
+	defer from.Mu.Unlock()
+
+	m.StoredHead = from.StoredHead
+	m.StoredLeaves = slices.Clone(from.StoredLeaves)
+	m.Applied = slices.Clone(from.Applied)
+}
+
 // Head implements [audit.Storage].
 func (m *Memory) Head(context.Context) (audit.Head, error) {
 	m.Mu.Lock()
@@ -46,6 +58,10 @@ func (m *Memory) Head(context.Context) (audit.Head, error) {
 
 // Leaves implements [audit.Storage].
 func (m *Memory) Leaves(_ context.Context, from, to uint64, fn func(uint64, []byte) error) error {
+	if err := m.Steps.Take("read an entry"); err != nil {
+		return err
+	}
+
 	m.Mu.Lock()
 	part := slices.Clone(m.StoredLeaves[from:min(to, uint64(len(m.StoredLeaves)))])
 	m.Mu.Unlock()
@@ -88,10 +104,23 @@ func (m *Memory) LastCheckpoint(context.Context) (string, error) { return "", au
 func (m *Memory) UserListRows(context.Context) ([]audit.UserListRow, error) { return nil, nil }
 
 // Recoveries implements [audit.Storage].
-func (m *Memory) Recoveries(context.Context) ([]uint64, error) { return nil, nil }
+func (m *Memory) Recoveries(context.Context) ([]uint64, error) {
+	return nil, m.Steps.Take("read the recoveries")
+}
 
 // EachDeadNode implements [audit.Storage].
-func (m *Memory) EachDeadNode(context.Context, string, func(string) error) error { return nil }
+func (m *Memory) EachDeadNode(_ context.Context, _ string, fn func(string) error) error {
+	m.Mu.Lock()
+	dead := m.DeadNodes
+	m.Mu.Unlock()
+
+	for _, node := range dead {
+		if err := fn(node); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 // Openings finds none: nothing personal is kept here.
 func (m *Memory) Openings(context.Context, audit.OpeningQuery, func(audit.StoredOpenings) error) error {
@@ -106,6 +135,10 @@ func (m *Memory) Scrub(context.Context) error { return nil }
 
 // OpenIntents implements [audit.Storage].
 func (m *Memory) OpenIntents(_ context.Context, node string) (out []audit.StoredLeaf, _ error) {
+	if err := m.Steps.Take("read the open intents"); err != nil {
+		return nil, err
+	}
+
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
 	for _, l := range m.open {
@@ -165,8 +198,13 @@ func (t *memoryTx) Apart() {}
 
 func (t *memoryTx) Optimistic(audit.Head) {}
 
-func (t *memoryTx) Leaves(context.Context, uint64, uint64, func(uint64, []byte) error) error {
-	return errors.New("no other node writes to this storage")
+func (t *memoryTx) Leaves(_ context.Context, from, to uint64, fn func(uint64, []byte) error) error {
+	for i := from; i < to; i++ {
+		if err := fn(i, t.m.StoredLeaves[i]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (t *memoryTx) Item(fn func() error) error {
@@ -213,6 +251,12 @@ type Note struct{ Text string }
 func (Note) RowChange() {}
 
 func (t *memoryTx) Apply(p audit.RowChange, at *audit.StoredLeaf) error {
+	if at == nil {
+		if err := t.m.Steps.Take(fmt.Sprintf("row %T", p)); err != nil {
+			return err
+		}
+	}
+
 	if k, ok := p.(record.PutKey); ok {
 		k.CreationEntry = at.Index
 		p = k
@@ -245,6 +289,14 @@ func (t *memoryTx) Apply(p audit.RowChange, at *audit.StoredLeaf) error {
 }
 
 func (t *memoryTx) Append(l audit.StoredLeaf) error {
+	if t.m.Steps != nil {
+		entry, err := audit.DecodeLeaf(l.Bytes)
+		must(err)
+		if err := t.m.Steps.Take(fmt.Sprintf("entry %s %s", entry.Op, entry.Kind)); err != nil {
+			return err
+		}
+	}
+
 	if l.Closes != audit.NoIndex {
 		_, open := t.m.open[l.Closes]
 		for _, x := range t.leaves {
@@ -353,6 +405,10 @@ func (m *Memory) Orphans() (out []record.Orphaned) {
 
 // Recipients implements [hsmstore.BackupStore].
 func (m *Memory) Recipients(context.Context) (out []hsmstore.RecipientRecord, _ error) {
+	if err := m.Steps.Take("read the recipients"); err != nil {
+		return nil, err
+	}
+
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
 
@@ -377,6 +433,10 @@ func (m *Memory) Recipients(context.Context) (out []hsmstore.RecipientRecord, _ 
 
 // Backups implements [hsmstore.BackupStore].
 func (m *Memory) Backups(_ context.Context, name string) (out []record.BackupRecord, _ error) {
+	if err := m.Steps.Take("read the backups"); err != nil {
+		return nil, err
+	}
+
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
 
