@@ -136,6 +136,19 @@ func TestActivationNeedsItsStateLog(t *testing.T) {
 	}
 }
 
+func TestActivationEndsWithTheServer(t *testing.T) {
+	t.Parallel()
+	s := withVault(t)
+	must(errorOf(s.Store.Reconcile(s.ctx)))
+	must(s.activate())
+
+	expect.ErrorIs(t, "Run", s.Store.Run(cancelled()), nil)
+
+	ends := s.entries(audit.OpDeactivate)
+	expect.Equal(t, "the last reason", ends[len(ends)-1][audit.TagReason], "the server stops")
+	expect.Equal(t, "the processes of the HSM", s.Running("vault", ""), 0)
+}
+
 func TestEachWayToEndAnActivationIsRecorded(t *testing.T) {
 	t.Parallel()
 
@@ -143,14 +156,12 @@ func TestEachWayToEndAnActivationIsRecorded(t *testing.T) {
 		end   func(*simulated) error
 		state hsmstore.State
 	}{
-		"by hand":          {func(s *simulated) error { return s.Store.Custody.Deactivate(s.ctx, "vault", "by hand") }, hsmstore.Inactive},
-		"it is drained":    {func(s *simulated) error { return s.Store.Membership.Drain(s.ctx, "vault", "a test", false) }, hsmstore.Out},
-		"it is fenced":     {func(s *simulated) error { return s.Store.Membership.Fence(s.ctx, "vault", "a test") }, hsmstore.Fenced},
-		"the server stops": {func(s *simulated) error { return s.Store.Run(cancelled()) }, hsmstore.Inactive},
+		"by hand":       {func(s *simulated) error { return s.Store.Custody.Deactivate(s.ctx, "vault", "by hand") }, hsmstore.Inactive},
+		"it is drained": {func(s *simulated) error { return s.Store.Membership.Drain(s.ctx, "vault", "a test", false) }, hsmstore.Out},
+		"it is fenced":  {func(s *simulated) error { return s.Store.Membership.Fence(s.ctx, "vault", "a test") }, hsmstore.Fenced},
 	} {
 		t.Run(reason, func(t *testing.T) {
 			s := withVault(t)
-			must(errorOf(s.Store.Reconcile(s.ctx)))
 			must(s.activate())
 
 			expect.ErrorIs(t, "the end", c.end(s), nil)

@@ -74,7 +74,7 @@ func TestResumedIntentCountsTheAttemptsInTheJournals(t *testing.T) {
 	expect.Equal(t, "the attempts so far", op.Attempts(), []audit.Attempt{{HSM: "m2", Count: 2}})
 	must(op.Close())
 
-	must(os.Mkdir(s.HSM("m1").JournalPath, 0o700))
+	must(os.Symlink(s.HSM("m1").JournalPath, s.HSM("m1").JournalPath))
 	expect.Error(t, "Resume with a journal that cannot be read", errorOf(resume(3)), "reading worker journal")
 
 	s.hooks().Sweep(s.ctx)
