@@ -1,10 +1,8 @@
-// Package scripttest plays a ceremony process from a script, for the tests of the packages that talk to one.
+// Package scripttest plays ceremony and diagnosis processes from a script, for the tests of the packages that talk to them.
 package scripttest
 
 import (
-	"bufio"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -16,50 +14,35 @@ import (
 	"chancery/hsmstore/protocol"
 )
 
-// Script has the reply of a ceremony process to each command. Any other command ends the process.
+// Script has the reply of a process to each command. Any other command ends the process.
 type Script map[byte]any
 
-// Main is the TestMain of a package that uses scripts. As a child process, it plays the script in its environment.
-func Main(m *testing.M) {
-	if len(os.Args) < 2 || os.Args[1] != protocol.CeremonyCommand {
-		os.Exit(m.Run())
-	}
+// Sequence is a reply that differs each time. After its last element, the command ends the process.
+type Sequence []any
 
-	socket := os.NewFile(protocol.ChildSocket, "socket")
-	_, _ = socket.Write(protocol.FatalFrame(protocol.ExitGrant, play(socket))) // the test may have left
-	os.Exit(protocol.ExitGrant)
+// Message is a frame of a diagnosis. The reply to [protocol.OpExamine] is a slice of them.
+type Message struct {
+	Op    byte
+	Value any
 }
 
-func play(socket *os.File) error {
-	var replies map[byte]json.RawMessage
-	if err := json.Unmarshal([]byte(os.Getenv("SCRIPT")), &replies); err != nil {
-		return err
-	}
+// Exit is the Op of a [Message] that ends the process instead. Its value is the exit code.
+const Exit = 255
 
-	for commands := bufio.NewReader(socket); ; {
-		command, err := protocol.ReadFrame(commands)
-		if err != nil {
-			return err
-		}
-		reply, known := replies[command.Op]
-		if !known {
-			return errors.New(FailureOf(command.Op))
-		}
-		if err := protocol.WriteJSON(socket, command.ID, protocol.StatusOK, reply); err != nil {
-			return err
-		}
+// LastWords is what a diagnosis process writes to standard error when its socket is closed, or at an [Exit].
+const LastWords = "the module's last words"
+
+// Diagnosis returns the messages of a diagnosis that ends normally.
+func Diagnosis(facts protocol.Facts, steps ...protocol.Step) (messages []Message) {
+	for _, s := range steps {
+		messages = append(messages, Message{protocol.OpBegin, protocol.Announcement{Step: s.Name, Call: s.Call}})
+		messages = append(messages, Message{protocol.OpStep, s})
 	}
+	return append(messages, Message{protocol.OpFacts, facts}, Message{Op: protocol.OpEnd})
 }
 
 // FailureOf is the message with which a command ends a process that has no reply to it.
 func FailureOf(command byte) string { return fmt.Sprintf("command %d has failed", command) }
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // With returns the script with another reply to a command, or with none for nil.
 func (s Script) With(command byte, reply any) Script {
@@ -71,20 +54,51 @@ func (s Script) With(command byte, reply any) Script {
 	return changed
 }
 
-// Launcher starts processes that play the script, as the HSM alpha.
-func (s Script) Launcher(t *testing.T) process.Launcher {
-	text, err := json.Marshal(s)
+// HSM returns the HSM alpha, whose processes play the script.
+func (s Script) HSM(t *testing.T) hsmconfig.HSM {
+	all := map[byte]replies[any]{}
+	for command, reply := range s {
+		var r replies[any]
+		if r.Each, r.Ends = reply.(Sequence); !r.Ends {
+			r.Each = []any{reply}
+		}
+		all[command] = r
+	}
+	text, err := json.Marshal(all)
 	check(t, err)
-	module := filepath.Join(t.TempDir(), "module.so")
+
+	dir := t.TempDir()
+	module := filepath.Join(dir, "module.so")
 	check(t, os.WriteFile(module, nil, 0o600))
 
-	return process.Launcher{HSM: hsmconfig.HSM{Name: "alpha", Module: module, DeviceSO: true, Env: []string{"SCRIPT=" + string(text)}}}
+	return hsmconfig.HSM{
+		Name: "alpha", Module: module, TokenLabel: "alpha", JournalPath: filepath.Join(dir, "journal"), DeviceSO: true,
+		PIN: func() (string, error) { return "1234", nil },
+		Env: []string{scriptVariable + "=" + string(text), folderVariable + "=" + dir},
+	}
 }
 
-// Start starts such a process, which ends with the test.
+// Running returns how many processes of such an HSM have answered a command, and have not been ended since.
+func Running(t *testing.T, m hsmconfig.HSM) int {
+	marks, err := filepath.Glob(filepath.Join(filepath.Dir(m.Module), markPrefix+"*"))
+	check(t, err)
+	return len(marks)
+}
+
+// Launcher starts the processes of [Script.HSM].
+func (s Script) Launcher(t *testing.T) process.Launcher { return process.Launcher{HSM: s.HSM(t)} }
+
+// Start starts a ceremony process, which ends with the test.
 func (s Script) Start(t *testing.T) *process.Ceremony {
 	c, err := process.StartCeremony(t.Context(), s.Launcher(t), "", protocol.Approval{}, false)
 	check(t, err)
 	t.Cleanup(c.End)
 	return c
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }

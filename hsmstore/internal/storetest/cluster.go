@@ -32,6 +32,7 @@ type Cluster struct {
 	Ledger *audit.Ledger
 	Store  *hsmstore.Store
 	Log    *LogBuffer
+	Stop   func() // ends what [Cluster.Start] has started, before the test does
 
 	Shared, KeepRecent bool // see audit.Options
 }
@@ -133,6 +134,9 @@ func (c *Cluster) Start(t testing.TB, change ...func(*hsmstore.Config)) {
 	if err != nil {
 		t.Fatalf("opening the store: %v\n%s", err, c.Log)
 	}
+
+	stop = sync.OnceFunc(stop)
+	c.Stop = stop
 	t.Cleanup(func() {
 		stop()
 		if t.Failed() {

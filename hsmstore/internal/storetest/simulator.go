@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/protocol"
@@ -70,6 +71,17 @@ func Simulate(t testing.TB, hsms ...string) (*Cluster, *Simulator) {
 		s.serving.Wait()
 		must(os.RemoveAll(dir))
 	})
+	return c, s
+}
+
+// SimulatedCA returns a running store with some keys on the simulated HSM m1.
+func SimulatedCA(t testing.TB, specs ...hsmstore.KeySpec) (*Cluster, *Simulator) {
+	c, s := Simulate(t, "m1")
+	c.Start(t, s.Configure)
+
+	acts := c.Store.Bootstrap.GenesisActs(specs...)
+	first := audit.Genesis{Random: [32]byte{1}, Dev: true, Domain: "ca.example", Acts: acts}
+	must(c.Store.Bootstrap.Genesis(t.Context(), Granting(acts...), first, specs...))
 	return c, s
 }
 
