@@ -82,9 +82,9 @@ func TestDRM(t *testing.T) {
 	}
 
 	trace := shell(`. ./drm-trace 2> warnings`) // that the key was imported
-	both := regexp.MustCompile(`^.* content-key +done +licences .*film-42.*\n.* content-key +done +packager .*film-42.*\n$`)
+	both := regexp.MustCompile(`^TIME .*\n.* content-key +done +licences .*film-42.*\n.* content-key +done +packager .*film-42.*\n$`)
 	if !both.MatchString(trace) {
-		t.Errorf("the ledger does not name the licence server and the packager:\n%s", trace)
+		t.Errorf("the audit log does not name the licence server and the packager:\n%s", trace)
 	}
 	if out := shell(`. ./drm-licence`); !strings.Contains(out, delivered.Key) {
 		t.Errorf("the manual's licence server gets %s", out)
