@@ -12,6 +12,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/ca/revocation"
+	"chancery/ca/san"
 	"chancery/test/fake/stub"
 	"chancery/test/kit/catest"
 	"chancery/test/kit/csrtest"
@@ -248,4 +249,14 @@ func TestCertificateOfAnOwnKeyIsReadAgainOnlyAfterAChange(t *testing.T) {
 
 	rows.revoked = true
 	expectReads("after a revocation", 3)
+}
+
+func TestVerifiedAccountNeedNotBeInTheCSR(t *testing.T) {
+	upn := must(san.Typed("upn:ada@corp.example"))
+	csr := csrtest.WithSubject(pkix.Name{CommonName: "ada@corp.example"}, x509.CertificateRequest{})
+	request := ca.Request{Profile: "smartcard-logon", CSR: csr, Names: []san.Name{upn}, Requester: "test"}
+
+	names, _, err := must(home(t).Authority.Prepare(t.Context(), request)).Identity()
+	expect.ErrorIs(t, "Identity", err, nil)
+	expect.Equal(t, "the names", names, request.Names)
 }

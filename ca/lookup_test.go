@@ -199,3 +199,12 @@ func TestArchiveThatHangsIsNotAskedForAMinute(t *testing.T) {
 		expect.Equal(t, "the waits", strings.Join(waits, " "), "3s 0s 3s")
 	})
 }
+
+func TestImportedCertificateIsDescribedByItsBytes(t *testing.T) {
+	h := home(t)
+	cert := csrtest.NewExternalCA(h.Now()).Cert
+
+	described := h.Authority.Registry.Describe(&ca.StoredCertificate{DER: cert.Raw})
+	expect.Equal(t, "its key", described.Key, ca.KeyOf(cert))
+	expect.Equal(t, "its start", described.NotBefore, cert.NotBefore)
+}

@@ -15,6 +15,7 @@ import (
 	"chancery/ca/revocation"
 	"chancery/test/kit/catest"
 	"chancery/test/kit/csrtest"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/inject"
 )
 
@@ -148,4 +149,5 @@ func TestRevocationsWithoutRowsReportEachFault(t *testing.T) {
 		grant := grantOf(quorum.RevokeIssuerAct("limited", "unspecified"))
 		return restored.Revoker.RevokeIssuer(restored.ctx, grant, "limited", "unspecified")
 	})
+	expect.Equal(t, "whether the node knows of it", must(restored.Registry.Issuer("limited")).Revoked(), true)
 }

@@ -140,3 +140,14 @@ func TestWhatAdoptionsAndRestoresLeaveBehind(t *testing.T) {
 		expect.Equal(t, "the digest of a chain", chain, sha256.Sum256(root.Cert.Raw))
 	})
 }
+
+func TestAdoptableCompletesACertificateWithoutKeyUsage(t *testing.T) {
+	h := catest.Shared(t)
+	key := must(h.HSM.Key("spare"))
+	root := csrtest.NewExternalCA(h.Now())
+	request := &x509.CertificateRequest{RawSubject: key.Subject(), PublicKey: key.Public()}
+	der := root.Sign(request, func(c *x509.Certificate) { c.KeyUsage = 0 })
+
+	cert := must(h.Adoptions.Adoptable(t.Context(), adopt.Issuer{Name: "old", KeyName: "spare", DER: der, Above: [][]byte{root.Cert.Raw}}))
+	expect.Equal(t, "the key usage", cert.KeyUsage, x509.KeyUsageCertSign|x509.KeyUsageCRLSign)
+}

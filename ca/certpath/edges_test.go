@@ -62,3 +62,21 @@ func TestMappingOfAPolicyCountsUntilItIsInhibited(t *testing.T) {
 		expect.Outcome(t, "a mapped policy", path.Allows(&x509.Certificate{Policies: []x509.OID{ours}}, nil), reason)
 	}
 }
+
+func TestSignerThatExpiresLastIsPreferredToANamesake(t *testing.T) {
+	root := authority{}.sign("Root CA", func(c *x509.Certificate) { c.NotAfter = c.NotAfter.Add(time.Hour) })
+	issuer := root.sign("Issuing CA", plain)
+
+	above := certpath.Above(issuer.cert, []*x509.Certificate{authority{}.sign("Root CA", plain).cert, root.cert})
+	expect.Equal(t, "whether it is the signer", len(above) == 1 && above[0] == root.cert, true)
+}
+
+func TestRequiredPoliciesAreListedInOrderAndOnce(t *testing.T) {
+	first, second := must(x509.ParseOID("1.2.3")), must(x509.ParseOID("1.2.4"))
+	strict := &x509.Certificate{Policies: []x509.OID{second, first, second}, RequireExplicitPolicyZero: true}
+	lenient := &x509.Certificate{Policies: strict.Policies}
+	path := certpath.Path{{Name: "lenient", Cert: lenient}, {Name: "strict", Cert: strict}, {Cert: strict}}
+
+	expect.Error(t, "Allows", path.Allows(&x509.Certificate{}, nil),
+		"issuer strict requires a certificate policy; add one of these to the policies of the profile: 1.2.3, 1.2.4")
+}

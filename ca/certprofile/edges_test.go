@@ -2,12 +2,17 @@ package certprofile_test
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/asn1"
+	"encoding/hex"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"chancery/admin/signlimit"
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
 	"chancery/internal/dn"
@@ -105,5 +110,56 @@ func TestConstraintsOnOneKindRefuseNoRuleOfAnother(t *testing.T) {
 
 	for rule, want := range map[string]bool{"ip:10.0.0.0/8": false, "dns:bank.internal": true} {
 		expect.Equal(t, "whether "+rule+" is refused", !limits.RefusesAll(must(certprofile.ParseNameRule(rule))).IsZero(), want)
+	}
+}
+
+func TestCommonNameIsBoundOnlyIfTheProfileLimitsHosts(t *testing.T) {
+	for rules, want := range map[string]signlimit.CommonNameRule{
+		``:                        "",
+		`, "permit": ["dns:lab"]`: signlimit.RepeatsName,
+		`, "deny": ["dns:lab"]`:   signlimit.RepeatsName,
+	} {
+		p := serverProfile(t, `"subject": {"common_name": "name"}, "names": {"kinds": ["dns"]`+rules+`}`)
+		expect.Equal(t, "the bound with the rules "+rules, p.BoundsOfRequests().CommonName, want)
+	}
+}
+
+func TestBoundsOfATemplateListTheAttributesInOneOrder(t *testing.T) {
+	want := []string{
+		"2.5.4.6=*", "2.5.4.3=*", "2.5.4.7=*", "2.5.4.10=*", "2.5.4.11=*", "2.5.4.8=*", "2.5.4.9=*", "2.5.4.17=*", "2.5.4.5=*",
+	}
+	expect.Equal(t, "the permitted attributes", serverProfile(t, `"template": "{}"`).BoundsOfRequests().Subject.Permit, want)
+}
+
+func TestSubjectOfACAIsLimitedInSize(t *testing.T) {
+	csr := csrtest.WithSubject(pkix.Name{OrganizationalUnit: []string{strings.Repeat("a", 1024)}}, x509.CertificateRequest{})
+	_, err := certprofile.ParseCARequest(csr, serverProfile(t, ""))
+	expect.Error(t, "ParseCARequest", err, "it has more than 1024 bytes")
+}
+
+func TestSubjectWithOneCommonNameIsShownInTheUsualOrder(t *testing.T) {
+	subject := must(dn.Name{{Type: dn.CN, Value: "a"}, {Type: "O", Value: "Lab"}, {Type: "serialNumber", Value: "1"}}.DER())
+	shown := must(certprofile.RequestedNames(csrtest.Request{Subject: subject}.DER()))
+	expect.Equal(t, "the subject", shown, []string{"SERIALNUMBER=1,CN=a,O=Lab"})
+}
+
+func TestLengthThatEndsItsInputIsReadWhole(t *testing.T) {
+	_, wrong := certprofile.StrictDER([]byte{4, 0x81, 0x80})
+	expect.Equal(t, "the complaint", wrong, "a length that extends beyond the enclosing element")
+}
+
+func TestProfilesShareTheSetOfTheSameLints(t *testing.T) {
+	p := serverProfile(t, "")
+	expect.Equal(t, "whether two profiles share it", p.LintSet == serverProfile(t, "").LintSet, true)
+
+	// Its name has a digest of the sorted names.
+	digest := sha256.Sum256([]byte(strings.Join(slices.Sorted(slices.Values(p.LintSet.Names())), "\n")))
+	expect.Contains(t, "its name", p.LintSet.Name, hex.EncodeToString(digest[:8]))
+}
+
+func TestLintOfAMailboxIsSkippedOnlyIfTheSubjectCanHaveOne(t *testing.T) {
+	for subject, want := range map[string]bool{`{}`: true, `{"fixed": {"emailAddress": "pki@lab.example"}}`: false} {
+		lints := serverProfile(t, `"subject": `+subject).LintSet.Names()
+		expect.Equal(t, "whether it runs with "+subject, slices.Contains(lints, "e_subj_email_not_in_san"), want)
 	}
 }

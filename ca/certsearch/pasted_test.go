@@ -24,3 +24,9 @@ func TestPastedCertificateIsFoundByItsSerialOnlyIfThatIsPositive(t *testing.T) {
 		expect.Equal(t, "the first term", terms[0].Key, want)
 	}
 }
+
+func TestWordThatBeginsWithASeparatorHasNoKey(t *testing.T) {
+	terms, err := certsearch.Parse(":8443", searchNow)
+	expect.ErrorIs(t, "Parse", err, nil)
+	expect.Equal(t, "the terms", terms, []certsearch.Term{{Text: ":8443", ASCII: ":8443"}})
+}

@@ -89,3 +89,26 @@ func TestCRLThatArrivesDuringTheWaitIsNotRead(t *testing.T) {
 		expect.Equal(t, "the number of reads", n.reads.Load(), 2)
 	})
 }
+
+func TestCRLOfShardZeroIsKeptEvenIfItIsNotListed(t *testing.T) {
+	onNode(t, 8, func(_ *testing.T, n *node) {
+		n.Add(shard(0), newCRL(1))
+		n.refresh()
+
+		n.database(unavailable, unavailable)
+		n.serves(shard(0), 1)
+	})
+}
+
+func TestEvictedCRLIsPreloadedIfItFillsHalfOfTheMemory(t *testing.T) {
+	onNode(t, 2, func(_ *testing.T, n *node) {
+		n.issue(shard(1), 1)
+		n.store(shard(1), 0)
+		n.refresh() // its shard seems closed, so it is dropped
+		n.store(shard(1), 2)
+		n.refresh()
+
+		n.database(unavailable, unavailable)
+		n.serves(shard(1), 2)
+	})
+}

@@ -60,3 +60,19 @@ func TestFolderOfCertificatesReportsEachFault(t *testing.T) {
 		return err
 	}, "os.statOrZero") // ReadFile needs the size only as a hint
 }
+
+func TestStateIsAProvinceOnlyIfItIsShorterThanAnyStatusWord(t *testing.T) {
+	for state, want := range map[string]bool{"yes": false, "hold": true} {
+		c, err := firstOf(oldca.CSV, writeRecords(t, "serial,status,state\n1a,good,"+state+"\n"))
+		expect.ErrorIs(t, "Read", err, nil)
+		expect.Equal(t, "whether the state "+state+" revokes", !c.RevokedAt.IsZero(), want)
+	}
+}
+
+func TestMalformedTableIsRefusedWholeAndByName(t *testing.T) {
+	_, err := firstOf(oldca.CFSSL, writeRecords(t, `{"serial": "1"} {"serial`))
+	expect.Error(t, "JSON whose second record is cut off", err, "records: record 2")
+
+	_, err = firstOf(oldca.CSV, writeRecords(t, "serial,cancelled\n1a,\n"))
+	expect.Error(t, "an unknown column", err, `records: line 1: the column "cancelled"`)
+}

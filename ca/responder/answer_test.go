@@ -175,3 +175,25 @@ func TestRequestIsAcceptedUpToEachLimit(t *testing.T) {
 	overhead := len(withExtension(unknown, 1000)) - 1000
 	expect.Boundary(t, "the size", MaxRequest, MaxRequest+1, func(n int) error { return parse(withExtension(unknown, n-overhead)) })
 }
+
+func TestPresignedCertIDIsTheOneThatClientsSend(t *testing.T) {
+	is := newIssuer(t)
+	request, err := ocsp.CreateRequest(is.Certificate, is.Certificate, nil)
+	expect.ErrorIs(t, "CreateRequest", err, nil)
+
+	expect.Contains(t, "the request", string(request), string(is.certID(is.Certificate.SerialNumber.Bytes()).raw))
+}
+
+func TestEndOfATurnWakesThoseWhoWait(t *testing.T) {
+	var cache ocspCache
+	first, isMine := cache.takeTurn("a")
+	awaited, isMineToo := cache.takeTurn("a")
+	expect.Equal(t, "who has the turn", []bool{isMine, isMineToo}, []bool{true, false})
+
+	cache.endTurn("a", first)
+	select {
+	case <-awaited.done:
+	default:
+		t.Error("the second caller still waits")
+	}
+}

@@ -132,6 +132,8 @@ func TestFailures(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, *catest.CA){
 		"on demand":           testFailedResponseIsLogged,
 		"a slow signature":    testSlowResponseWithANonceIsMadeAgain,
+		"no renewal":          testPreviousResponseIsServedWhileItCannotBeRenewed,
+		"nothing is due":      testIdleRoundWritesNothing,
 		"in advance":          testFailedBatchIsReported,
 		"an unusable presign": testUnusablePresignedResponseIsReplaced,
 	} {
@@ -232,4 +234,21 @@ func testUnusablePresignedResponseIsReplaced(t *testing.T, h *catest.CA) {
 		expect.Equal(t, "the status with "+c.name, r.OCSP(t.Context(), r.request, someone).Status, ocsp.Success)
 		expect.Equal(t, "the signatures with "+c.name, h.Signatures(t)-before, c.signatures)
 	}
+}
+
+func testPreviousResponseIsServedWhileItCannotBeRenewed(t *testing.T, h *catest.CA) {
+	r := newFailingResponder(t, h, false)
+	first := r.OCSP(t.Context(), r.request, someone)
+
+	r.now = r.now.Add(13 * time.Hour)
+	r.failKeyOnce()
+	expect.Equal(t, "the response", r.OCSP(t.Context(), r.request, someone).Hash, first.Hash)
+	expect.Contains(t, "the log", r.log.String(), "OCSP responses cannot be renewed")
+}
+
+func testIdleRoundWritesNothing(t *testing.T, h *catest.CA) {
+	r := newFailingResponder(t, h, true)
+	r.due = []responder.Due{{}}
+	catest.BreakOn[responder.Drop](t, h, inject.ErrInjected)
+	expect.ErrorIs(t, "Presign", r.Presign(t.Context()), nil)
 }
