@@ -8,8 +8,10 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"golang.org/x/mod/sumdb/tlog"
 
@@ -77,5 +79,33 @@ func TestBestOfEqualCheckpointsIsThatOfTheFirstWitness(t *testing.T) {
 			s.log.change(func() { s.log.notes[s.notes.Keys[i].String()] = text + "\n" + w.Cosign(text, 1) })
 		}
 		expect.Contains(t, "the note", must(s.notes.Best(t.Context(), 3)).Note, "one.example")
+	})
+}
+
+func TestNoProofIsAskedOfACheckpointThatEndsBeforeTheEntry(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.checkpoint(3)
+		waiter := s.waiter()
+		waiter.Prove = func(_ context.Context, index, size uint64) (tlog.RecordProof, error) {
+			t.Errorf("a proof of entry %d in a tree of %d was asked for", index, size)
+			return nil, errDatabase
+		}
+
+		_, err := waiter.Await(t.Context(), s.quorum(1), cosign.Entry{Origin: origin, Index: 3})
+		expect.Error(t, "Await", err, "no cosignature")
+	})
+}
+
+func TestUnchangedCheckpointTakesOneRequest(t *testing.T) {
+	inScene(t, func(t *testing.T, s *scene) {
+		s.checkpoint(3)
+		var requests atomic.Int32
+		s.hosts.Store("one.example", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			requests.Add(1)
+			s.one.ServeHTTP(w, r)
+		}))
+
+		s.pass(time.Minute)
+		expect.Equal(t, "the requests in a minute", requests.Load(), 1)
 	})
 }
