@@ -66,8 +66,8 @@ type Effort int
 
 // The efforts.
 const (
-	// Compromise touches no HSM token and repeats the result of the last probe. It serves anyone who may read a request.
-	Compromise Effort = iota
+	// LastResult touches no HSM token and repeats the result of the last probe. It serves anyone who may read a request.
+	LastResult Effort = iota
 	// Probe may try PINs on HSM tokens, including the SO's PINs. It is for a request that was just made, has its votes, or has met
 	// [ErrUnchecked], so it needs no approval. Package hsmstore/internal/pincheck limits the tries, so as not to lock a token.
 	Probe

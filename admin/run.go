@@ -144,7 +144,7 @@ func (b *Approvals) probeUnchecked(ctx context.Context, rec Record) {
 		return
 	}
 	obstacle := b.cfg.Actions[p.Action].Obstacle
-	if obstacle != nil && errors.Is(obstacle(ctx, Compromise, rec.Parameters), ErrUnchecked) {
+	if obstacle != nil && errors.Is(obstacle(ctx, LastResult, rec.Parameters), ErrUnchecked) {
 		// The obstacle remembers what it finds, and reports that to later calls with Recall.
 		_ = obstacle(ctx, Probe, rec.Parameters)
 	}

@@ -72,7 +72,7 @@ func (b *Approvals) Show(ctx context.Context, id string) (*Approval, error) {
 		return nil, fmt.Errorf("reading votes: %w", err)
 	}
 
-	a, err := b.approval(ctx, Compromise, rec, votes)
+	a, err := b.approval(ctx, LastResult, rec, votes)
 	if err != nil {
 		return nil, err
 	}
@@ -151,7 +151,7 @@ func (b *Approvals) List(ctx context.Context, state State) ([]*Approval, error) 
 		if err != nil {
 			return nil, fmt.Errorf("reading votes: %w", err)
 		}
-		if out[i], err = b.approval(ctx, Compromise, rec, votes); err != nil {
+		if out[i], err = b.approval(ctx, LastResult, rec, votes); err != nil {
 			return nil, err
 		}
 	}

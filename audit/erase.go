@@ -95,7 +95,7 @@ func (l *Ledger) Erase(ctx context.Context, which Selection, reason, requester, 
 			return erased, nil
 		}
 
-		if err := page.compromise(ctx, l.opt.Compromise); err != nil {
+		if err := page.recall(ctx, l.opt.Recall); err != nil {
 			return erased, fmt.Errorf("fetching personal values from the archive: %w", err)
 		}
 
@@ -164,10 +164,10 @@ func (l *Ledger) firstPageToErase(ctx context.Context, which Selection) (page er
 	return page, err
 }
 
-// compromise brings the page's openings back from the archive into the database, where they can be erased. Entries are archived in
+// recall brings the page's openings back from the archive into the database, where they can be erased. Entries are archived in
 // whole tiles, so one call for each tile is enough.
-func (p *erasurePage) compromise(ctx context.Context, compromise func(context.Context, uint64) error) error {
-	if compromise == nil {
+func (p *erasurePage) recall(ctx context.Context, recall func(context.Context, uint64) error) error {
+	if recall == nil {
 		return nil
 	}
 
@@ -180,7 +180,7 @@ func (p *erasurePage) compromise(ctx context.Context, compromise func(context.Co
 	}
 
 	for n := range tiles {
-		if err := compromise(ctx, n*TileWidth); err != nil {
+		if err := recall(ctx, n*TileWidth); err != nil {
 			return err
 		}
 	}

@@ -25,8 +25,8 @@ type Options struct {
 	// Open needs these keys, because an anchored checkpoint may be signed by one of them alone.
 	CheckpointKeyEntries []uint64
 	Archived             uint64 // number of archived entries, according to the database
-	// Compromise brings the openings of an entry back from the archive if they are there, so that they can be erased. It may be nil.
-	Compromise func(ctx context.Context, index uint64) error
+	// Recall brings the openings of an entry back from the archive if they are there, so that they can be erased. It may be nil.
+	Recall func(ctx context.Context, index uint64) error
 
 	Log     *slog.Logger
 	Now     func() time.Time // default: time.Now

@@ -146,7 +146,7 @@ func (b *bench) open() error {
 	}
 
 	l, err := audit.Open(ctx, st, audit.Options{Node: "n", Build: "test", Journal: j, Anchor: b.path("anchor"), Log: b.logger(),
-		Archived: must(db.History().Size(ctx)), Compromise: db.Recall,
+		Archived: must(db.History().Size(ctx)), Recall: db.Recall,
 		Now: func() time.Time { return time.Now().Add(time.Duration(b.ahead.Load())) }})
 	if err != nil {
 		return errors.Join(err, j.Close(), db.Close())

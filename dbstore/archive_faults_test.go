@@ -57,7 +57,7 @@ func newArchivingNode(t *testing.T) *archivingNode {
 	journal := read(audit.OpenJournal(filepath.Join(t.TempDir(), "journal")))
 	storage := dbfaults.NewStorage(t, n.store, "(*Tx).eraseOpenings") // an erasure fails alone, and its batch commits
 	n.ledger = read(audit.Open(t.Context(), storage, audit.Options{
-		Journal: journal, Compromise: n.store.Recall, Log: slog.New(slog.DiscardHandler),
+		Journal: journal, Recall: n.store.Recall, Log: slog.New(slog.DiscardHandler),
 		Now: func() time.Time { return time.Now().Add(time.Duration(n.ahead.Load())) },
 	}))
 

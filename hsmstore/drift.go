@@ -249,7 +249,7 @@ func (dc *DriftChecker) verifyHSM(ctx context.Context, m *hsm, l *process.Link, 
 				m.markDrift(k, f.Detail)
 			case noneFree && canContinue:
 				dc.log.Warn("key was not proved because no HSM was free; the next check will retry",
-					"key", k.name, "member", m.cfg.Name, "err", err)
+					"key", k.name, "hsm", m.cfg.Name, "err", err)
 			default:
 				return err
 			}

@@ -140,7 +140,7 @@ func TestBackupHSMMustBeAbleToHoldEveryKey(t *testing.T) {
 
 	ready := func(effort admin.Effort) error { return s.Store.Lifecycle.ReadyToGenerate(s.ctx, effort, pqSpec) }
 	expect.Error(t, "ReadyToGenerate", ready(admin.Probe), reason)
-	expect.Error(t, "ReadyToGenerate from memory", ready(admin.Compromise), reason)
+	expect.Error(t, "ReadyToGenerate from memory", ready(admin.LastResult), reason)
 	expect.Error(t, "GenerateKey", s.generateKey(pqSpec), reason)
 
 	imported := importSpec()

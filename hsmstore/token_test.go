@@ -290,7 +290,7 @@ func TestSoftHSMLayoutIsPrivate(t *testing.T) {
 	_, err = a.PIN()
 	expect.Error(t, "a PIN file that others may read", err, "has mode 0644")
 	_, err = softhsm.WriteConfig(dir, "../x")
-	expect.Error(t, "a member whose name leaves the folder", err, `member name "../x"`)
+	expect.Error(t, "a member whose name leaves the folder", err, `HSM name "../x"`)
 }
 
 // plant puts a key pair on a token as someone with the user PIN could, and gives its record.

@@ -54,7 +54,7 @@ const (
 
 // Validate reports the first setting that is missing or contradicts another.
 func (c HSM) Validate() error {
-	if err := CheckName("member", c.Name); err != nil {
+	if err := CheckName("HSM", c.Name); err != nil {
 		return err
 	}
 

@@ -21,7 +21,7 @@ import (
 // pin and so-pin (files 0600, directories 0700). Existing files are kept, so it can be called at every start. The token
 // itself is created by [InitToken] with the label of the result.
 func WriteConfig(dir, hsm string) (hsmconfig.HSM, error) {
-	if err := hsmconfig.CheckName("member", hsm); err != nil {
+	if err := hsmconfig.CheckName("HSM", hsm); err != nil {
 		return hsmconfig.HSM{}, err
 	}
 

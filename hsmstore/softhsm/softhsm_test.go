@@ -19,7 +19,7 @@ func TestWriteConfigKeepsThePINsAndReportsEachFault(t *testing.T) {
 	tier.Real(t)
 
 	_, err := softhsm.WriteConfig(t.TempDir(), "../alpha")
-	expect.Error(t, "a name with a path", err, "member name")
+	expect.Error(t, "a name with a path", err, "HSM name")
 
 	dir := t.TempDir()
 	readPIN := func() string {

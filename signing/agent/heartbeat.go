@@ -46,7 +46,7 @@ func (h *heartbeats) answer(ctx context.Context, server FamilyServer, log *slog.
 	}
 
 	id := sha256.Sum256(fmt.Appendf(nil, "%s %x %x %x", in.Key, seed, in.IV, in.Data))
-	beat, repeated := h.compromise(id)
+	beat, repeated := h.lookUp(id)
 	if !repeated {
 		r, err := server.Use(ctx, in)
 		if err == nil {
@@ -76,7 +76,7 @@ func (h *heartbeats) answer(ctx context.Context, server FamilyServer, log *slog.
 	return beat.result, nil
 }
 
-func (h *heartbeats) compromise(id [32]byte) (heartbeat, bool) {
+func (h *heartbeats) lookUp(id [32]byte) (heartbeat, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	beat, known := h.known[id]

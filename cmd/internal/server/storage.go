@@ -122,7 +122,7 @@ func (s *storage) openLedger(ctx context.Context) (err error) {
 	s.ledger, err = audit.Open(ctx, s.db, audit.Options{
 		CheckpointKeyEntries: hsmstore.CheckpointKeyEntries(keys),
 		Archived:             archived,
-		Compromise:           s.db.Recall,
+		Recall:               s.db.Recall,
 		Node:                 s.cfg.NodeID,
 		Build:                s.build,
 		Journal:              s.journal,

@@ -344,7 +344,7 @@ func TestBackupWrongPIN(t *testing.T) {
 	if _, err := c.Store.Backups.VerifyBackup(t.Context(), "far"); !errors.Is(err, hsmstore.ErrPIN) || c.DB.Size() != before {
 		t.Errorf("%d leaves: %v", c.DB.Size()-before, err)
 	}
-	if err := c.Store.Backups.CheckRecipients(t.Context(), admin.Compromise, rec); !errors.Is(err, hsmstore.ErrPIN) {
+	if err := c.Store.Backups.CheckRecipients(t.Context(), admin.LastResult, rec); !errors.Is(err, hsmstore.ErrPIN) {
 		t.Errorf("the node does not remember the failure: %v", err)
 	}
 }

@@ -121,7 +121,7 @@ func (c *Checker) Admit(ctx context.Context, t Token) error {
 	c.asking.Lock()
 	defer c.asking.Unlock()
 
-	before, failure := c.compromise(l.attempt)
+	before, failure := c.lastResult(l.attempt)
 	if failure != nil {
 		return failure
 	}
@@ -182,7 +182,7 @@ func (c *Checker) checkToken(t Token, ask func(login)) error {
 		}
 
 		ask(l)
-		s, failure := c.compromise(l.attempt)
+		s, failure := c.lastResult(l.attempt)
 		unavailable = s.unreachable
 		all = append(all, unavailable, failure)
 
@@ -260,8 +260,8 @@ func soLogin(t Token) login {
 	return l
 }
 
-// compromise returns the last state of an attempt's account, and the error with which that very PIN has failed, if it has failed.
-func (c *Checker) compromise(a attempt) (s state, failure error) {
+// lastResult returns the last state of an attempt's account, and the error with which that very PIN has failed, if it has failed.
+func (c *Checker) lastResult(a attempt) (s state, failure error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.states[a.account], c.failed[a]
@@ -274,7 +274,7 @@ func (s state) passedLately(a attempt) bool {
 // due reports whether the token has to be asked. A PIN that has failed is never tried again, and a token that hung is left alone
 // for a while.
 func (c *Checker) due(l login) bool {
-	s, failure := c.compromise(l.attempt)
+	s, failure := c.lastResult(l.attempt)
 	if failure != nil || time.Since(s.hung) < hungFor {
 		return false
 	}
@@ -306,7 +306,7 @@ func (c *Checker) probe(ctx context.Context, l login) error {
 		return nil
 	}
 
-	before, _ := c.compromise(l.attempt)
+	before, _ := c.lastResult(l.attempt)
 	after, failure := c.tryWithTimeout(ctx, l, before)
 	c.remember(l, after, failure)
 	return nil

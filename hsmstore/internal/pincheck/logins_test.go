@@ -99,15 +99,15 @@ func (b *bench) expect(c *Checker, effort admin.Effort, pin, want string, logins
 func TestWrongPINIsTriedOnce(t *testing.T) {
 	b := newBench(t)
 	node := b.newNode()
-	b.expect(node, admin.Compromise, "wrong", admin.ErrUnchecked.Error(), 0)
+	b.expect(node, admin.LastResult, "wrong", admin.ErrUnchecked.Error(), 0)
 
 	var all sync.WaitGroup
 	for range 4 {
 		all.Go(func() { _ = node.Check(t.Context(), admin.Probe, b.token) })
 	}
 	all.Wait()
-	b.expect(node, admin.Compromise, "wrong", "the SO PIN of far must be corrected", 1)
-	b.expect(node, admin.Compromise, b.right, admin.ErrUnchecked.Error(), 1)
+	b.expect(node, admin.LastResult, "wrong", "the SO PIN of far must be corrected", 1)
+	b.expect(node, admin.LastResult, b.right, admin.ErrUnchecked.Error(), 1)
 	b.expect(node, admin.Probe, b.right, "", 2)
 	b.expect(node, admin.Probe, b.right, "", 2)
 	b.expect(node, admin.Probe, "wrong", "must be corrected", 2)
@@ -195,7 +195,7 @@ func TestTokenOutsideIsLookedForEachTime(t *testing.T) {
 	b.expect(node, admin.Probe, b.right, "not reachable", 2)
 
 	b.control.SetAbsent(false)
-	b.expect(node, admin.Compromise, b.right, "not reachable", 2)
+	b.expect(node, admin.LastResult, b.right, "not reachable", 2)
 	b.expect(node, admin.Probe, b.right, "", 3)
 
 	b.token.TokenSerial = "another"

@@ -135,7 +135,7 @@ func (h *Handlers) hsmAct(act hsmAct) kit.Handler {
 
 		r.Site.Refresh() // open pages need not wait for the next poll
 		r.Site.Log.Info("HSM changed at the console",
-			"id", r.ID, "member", m.Name, "act", act, "by", r.Session.Principal.Requester(), "remote", r.Addr())
+			"id", r.ID, "hsm", m.Name, "act", act, "by", r.Session.Principal.Requester(), "remote", r.Addr())
 		return kit.Redirect(w, urls.HSMs.Show(m.Name))
 	}
 }
