@@ -16,8 +16,9 @@ import (
 	"chancery/test/kit/expect"
 )
 
-// alwaysSpared are the callers whose system calls are not the operation's own: C libraries, and the trace of make mutants.
-var alwaysSpared = []string{"._Cfunc_", "._C2func_", "test/mutants/probe.", "time.initLocal", "testing.(*common)"}
+// alwaysSpared are the callers whose system calls are not the operation's own: C libraries, the trace of make mutants, and the
+// logs of go test.
+var alwaysSpared = []string{"._Cfunc_", "._C2func_", "test/mutants/probe.", "time.initLocal", "testing.(*common)", "testdeps.(*testLog)"}
 
 // EachFault runs an operation again and again. In each run one call to the file system fails: the first whose call stack has not failed
 // yet. The test fails unless the operation returns each of these failures, and succeeds in its last run, which meets none.
