@@ -131,9 +131,7 @@ func TestRequestThatExpiresWhileTheNodeCatchesUpIsNotGranted(t *testing.T) {
 		a := must(n.Propose(t.Context(), newKey))
 
 		lag = quorum.DefaultLifetime
-		expect.Equal(t, "whether the last vote fails", n.approveAll(a) != nil, true)
-
-		n.work()
+		expect.Equal(t, "the error of the last vote", n.approveAll(a), nil)
 		n.expectState(a, admin.Expired, "")
 	})
 }

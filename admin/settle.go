@@ -65,6 +65,9 @@ func (b *Approvals) settle(ctx context.Context, rec Record) error {
 		// request keeps its votes, and the sweep of every node tries again until the obstacle is gone.
 	case hasQuorum:
 		err = b.grantUnlessOutdated(ctx, f, rec, p, deciding)
+		if errors.Is(err, errExpired) { // while the node checked its HSMs, or caught up with the others
+			err = b.endProposal(ctx, rec, Pending, Expired, nil, "")
+		}
 	case !voters.CanStillApprove(p.Requester, rejected):
 		err = b.endProposal(ctx, rec, Pending, Rejected, nil, "")
 	}
@@ -177,6 +180,8 @@ func (b *Approvals) grant(ctx context.Context, f inForce, rec Record, p quorum.P
 	return nil
 }
 
+var errExpired = errors.New("the request has expired")
+
 // signedApprovalOf returns the signed approval that votes make at a time. The votes and the parameters were read from the database, which
 // is not trusted to decide. So the parameters are checked against the digest that was signed, and every signature is verified again.
 func (b *Approvals) signedApprovalOf(
@@ -185,6 +190,10 @@ func (b *Approvals) signedApprovalOf(
 	if quorum.ParametersDigest(rec.Parameters) != p.Parameters {
 		return nil, fmt.Errorf("%w: proposal %s: the stored parameters are not those that were signed",
 			audit.ErrTampered, quorum.ProposalID(rec.Hash))
+	}
+
+	if !at.Before(p.Expires) {
+		return nil, errExpired
 	}
 
 	userList, _ := f.userListOf(p) // the check refuses a signed approval without a user list
