@@ -28,7 +28,7 @@ func TestReadersReportEachFaultOfTheFileSystem(t *testing.T) {
 		"Uses.Read": func() error { return journal.NewUses(path).Read(map[uint64]bool{1: true}) },
 	} {
 		// These functions take a file that they cannot read for a file that is not there.
-		filefaults.EachFault(t, name, read, "journal.continuation", "os.Stat", "Dirent).Info")
+		filefaults.EachFault(t, name, read)
 	}
 }
 

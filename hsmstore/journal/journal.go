@@ -14,6 +14,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"slices"
 	"strings"
@@ -174,7 +175,11 @@ func Check(path string) error {
 		return err
 	}
 
-	parts, _ := Parts(path) // the journal itself says if its folder cannot be read
+	parts, err := Parts(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a new HSM has no folder yet
+		return fmt.Errorf("reading worker journal: %w", err)
+	}
+
 	for _, file := range slices.Backward(parts) {
 		part := NewUses(file)
 		if err := part.Read(nil); err != nil {

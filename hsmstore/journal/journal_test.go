@@ -55,7 +55,10 @@ func rotate(t *testing.T, path string, records ...journal.Record) (part string) 
 	text, err := os.ReadFile(path)
 	expect.ErrorIs(t, "reading the journal", err, nil)
 
-	part = journal.PartName(path, journal.Before(bytes.NewReader(text)))
+	before, err := journal.Before(bytes.NewReader(text))
+	expect.ErrorIs(t, "Before", err, nil)
+
+	part = journal.PartName(path, before)
 	write(t, part, text)
 	write(t, path, encodeJournal(append(carried, records...)...))
 	return part

@@ -1,8 +1,10 @@
 package journal
 
 import (
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -35,7 +37,14 @@ func Parts(path string) ([]string, error) {
 		return nil, err
 	}
 
-	current, _ := os.Stat(path)
+	current, err := os.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+
 	var parts []string
 	for _, f := range files {
 		if !strings.HasPrefix(f.Name(), filepath.Base(path)+partSuffix) {
@@ -43,12 +52,15 @@ func Parts(path string) ([]string, error) {
 		}
 
 		st, err := f.Info()
-		if err != nil {
+		if errors.Is(err, fs.ErrNotExist) { // the part was archived meanwhile
 			continue
+		}
+		if err != nil {
+			return nil, err
 		}
 
 		// A part gets its name just before the journal is replaced. Until then both names are the same file, which is not closed.
-		if current != nil && !os.SameFile(st, current) {
+		if !os.SameFile(st, current) {
 			parts = append(parts, filepath.Join(filepath.Dir(path), f.Name()))
 		}
 	}
@@ -57,18 +69,26 @@ func Parts(path string) ([]string, error) {
 }
 
 // Before returns how many records of a journal, heads aside, are in the parts before a file.
-func Before(f io.ReaderAt) uint64 { return continuation(f).Number }
+func Before(f io.ReaderAt) (uint64, error) {
+	first, err := continuation(f)
+	return first.Number, err
+}
 
 // continuation returns the [KindContinues] record of a file; zero if it is the first.
-func continuation(f io.ReaderAt) Record {
+func continuation(f io.ReaderAt) (Record, error) {
 	var second [RecordSize]byte
-	if _, err := f.ReadAt(second[:], RecordSize); err != nil {
-		return Record{}
+	_, err := f.ReadAt(second[:], RecordSize)
+	if errors.Is(err, io.EOF) {
+		return Record{}, nil
 	}
+	if err != nil {
+		return Record{}, fmt.Errorf("reading worker journal: %w", err)
+	}
+
 	if r := Decode(second[:]); r.Kind == KindContinues {
-		return r
+		return r, nil
 	}
-	return Record{}
+	return Record{}, nil
 }
 
 // Position returns how many records a journal has had in all its parts, heads aside.
@@ -84,8 +104,13 @@ func Position(path string) (uint64, error) {
 		return 0, err
 	}
 
+	before, err := Before(f)
+	if err != nil {
+		return 0, err
+	}
+
 	n, err := Written(f, size)
-	return Before(f) + uint64(max(n-1, 0)), err
+	return before + uint64(max(n-1, 0)), err
 }
 
 // Reach returns the size of the smallest audit log that has all entries which a file is about. It verifies the chain.

@@ -45,8 +45,13 @@ func Scan(path string, after uint64, visit Visitor) (end uint64, err error) {
 	}
 	defer current.Close()
 
+	begins, err := Before(current)
+	if err != nil {
+		return after, err
+	}
+
 	s := scan{visit: visit, end: after}
-	if begins := Before(current); after < begins {
+	if after < begins {
 		parts, err := Parts(path)
 		if err != nil {
 			return after, fmt.Errorf("reading worker journal: %w", err)
@@ -80,8 +85,9 @@ func (s *scan) part(path string, limit uint64) error {
 	}
 	defer f.Close()
 
-	if Before(f) >= limit {
-		return nil
+	before, err := Before(f)
+	if err != nil || before >= limit {
+		return err
 	}
 	return s.file(f)
 }
@@ -96,7 +102,11 @@ func (s *scan) file(f *os.File) error {
 		return err
 	}
 
-	before := Before(f)
+	before, err := Before(f)
+	if err != nil {
+		return err
+	}
+
 	s.end = max(s.end, before)
 	first := int64(s.end-before) + 1
 	in := bufio.NewReaderSize(io.NewSectionReader(f, first*RecordSize, max(0, written-first)*RecordSize), 256*RecordSize)

@@ -54,7 +54,12 @@ func (u *Uses) Read(lost map[uint64]bool) error {
 	}
 	defer f.Close()
 
-	if end := Before(f); len(lost) > 0 && end > u.before {
+	end, err := Before(f)
+	if err != nil {
+		return err
+	}
+
+	if len(lost) > 0 && end > u.before {
 		parts, err := Parts(u.path)
 		if err != nil {
 			return fmt.Errorf("reading worker journal: %w", err)
@@ -80,8 +85,9 @@ func (u *Uses) readPart(part string, end uint64, lost map[uint64]bool) error {
 	}
 	defer f.Close()
 
-	if before := Before(f); before < u.before || before >= end {
-		return nil
+	before, err := Before(f)
+	if err != nil || before < u.before || before >= end {
+		return err
 	}
 
 	return u.readFile(f, lost)
@@ -108,8 +114,12 @@ func (u *Uses) readFile(f *os.File, lost map[uint64]bool) error {
 		return err
 	}
 
+	first, err := continuation(f)
+	if err != nil {
+		return err
+	}
+
 	// The worker may have closed the file that was read last, so that this is a later file.
-	first := continuation(f)
 	followsWhatWasRead := u.next > 0 && first.Number >= u.before+u.next-1
 	if followsWhatWasRead && first.Number > u.before {
 		u.beginPart(first)

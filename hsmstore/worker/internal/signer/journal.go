@@ -56,7 +56,9 @@ func (j *journalWriter) lockAndVerify(path, serial string) error {
 		return fmt.Errorf("reading worker journal: %w", err)
 	}
 
-	j.before = journal.Before(j.f)
+	if j.before, err = journal.Before(j.f); err != nil {
+		return err
+	}
 	n, err := journal.Written(j.f, st.Size())
 	if err != nil {
 		return err
