@@ -45,6 +45,7 @@ func TestSuggestions(t *testing.T) {
 		"cert list --limt 3":        "(did you mean --limit?); see chancery cert list --help",
 		"approve sign 1 --key k":    "or --officer-key?)",
 		"cert list -json":           "(did you mean --json?)",
+		"hsm restore a":             `unknown command "restore"; see chancery hsm --help`,
 		"context use":               "see chancery context use --help",
 		"context rm x":              "(did you mean chancery logout NAME?)",
 		"key delete k":              "(did you mean destroy?)",

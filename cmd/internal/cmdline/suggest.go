@@ -84,7 +84,7 @@ func flagError(c *cobra.Command, err error) error {
 // suggest names what is nearest to a word. names leads from each known word to how it is shown.
 func suggest(word string, names map[string]string) string {
 	word = strings.ToLower(word)
-	best := min(2, (len(word)+1)/3)
+	best := min(2, (len(word)+2)/5) // two letters turn a short word into another one, such as restore into retire
 	nearest := map[string]bool{}
 	for name, shown := range names {
 		d := spelling.Distance(word, name)
