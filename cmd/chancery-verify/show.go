@@ -23,8 +23,7 @@ func show(out io.Writer, r result) {
 			"nobody got its result, and such a certificate is revoked")
 	}
 	if r.Uses > 0 {
-		fmt.Fprintf(out, "batches      %d requests to encrypt, decrypt or sign were recorded in batches, each of which is one operation\n",
-			r.Uses)
+		fmt.Fprintf(out, "batches      requests to encrypt, decrypt or sign: %d; each batch of them is one operation\n", r.Uses)
 	}
 	fmt.Fprintf(out, "certificates %d issued and %d revoked, each as the audit log records it\n", r.Certificates, r.Revocations)
 	fmt.Fprintf(out, "CRLs         %d, each with every revocation that it must list\n", r.CRLs)

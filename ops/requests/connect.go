@@ -145,7 +145,7 @@ func useOfKey(roles []rbac.Role, key string) phrase.Phrase {
 
 func scopeRows(p connect.Parameters) []request.Row {
 	return []request.Row{
-		request.Fact("Allowed to", phrase.Term{Set: "connect.use.", Code: string(p.Use)}),
+		request.Fact("Purpose", phrase.Term{Set: "connect.use.", Code: string(p.Use)}),
 		request.Fact("Domains and networks", strings.Join(p.Domains, ", ")),
 		request.Fact("Profile", p.Profile),
 		request.Fact("Namespace", p.Namespace),

@@ -155,7 +155,7 @@ func erasing(t *testing.T, s *site.Site) {
 	for _, want := range []string{
 		"api:admin-token", "127.0.0.1", "emailAddress=" + jane, "O=Roe Farms", "dns:farm.example.com", "POST /api/v1/certificates",
 		"CSR SHA-256", "tls-server",
-		"of what is shown here", "zlint v3.", "RFC5280", "0 errors, 0 warnings", "asked once to sign", "checked",
+		"of the evidence above", "zlint v3.", "RFC5280", "0 errors, 0 warnings", "asked once to sign", "checked",
 	} {
 		if !strings.Contains(account, want) {
 			t.Errorf("audit why lacks %q:\n%s", want, account)

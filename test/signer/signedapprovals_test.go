@@ -154,7 +154,7 @@ func TestHonestServerSignsUnderSignedApprovals(whole *testing.T) {
 
 		for format, key := range map[string]string{"cms": "release", "ssh": "release", "openpgp": "packages"} {
 			id, collect := askToSign(p, "sign", p.Write(format+".txt", format), "--key", key, "--format", format)
-			p.Says(0, "signed approval signing "+key+": signatures: 1, each once", "approve", "show", id)
+			p.Says(0, "signed approval  signing "+key+": signatures: 1, each once", "approve", "show", id)
 			expect.Equal(t, "the request for "+format, p.Approve(id).State, "done")
 			p.Run(0, collect...)
 		}

@@ -44,7 +44,8 @@ var (
 func ParseName(text string) (string, error) {
 	name := strings.ToLower(text)
 	if !namePattern.MatchString(name) {
-		return "", exit.Errorf(exit.Usage, "the name of a context has letters, digits, '.', '_' and '-', unlike %.100q", text)
+		return "", exit.Errorf(exit.Usage, "a context is a stored login, whose name has letters, digits, '.', '_' and '-', unlike %.100q",
+			text)
 	}
 	return name, nil
 }

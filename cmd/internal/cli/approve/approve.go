@@ -452,7 +452,7 @@ func (a *Proposal) print(w io.Writer, p quorum.Proposal) error {
 	if a.Obsolete != "" {
 		plaintext.Printf(&b, "warning    %s", plaintext.Verbatim(a.waitNote()))
 	} else if a.WaitsFor != "" {
-		plaintext.Printf(&b, "blocked by  %s\n", withID(a.WaitsFor, a.ID))
+		plaintext.Printf(&b, "blocked    %s\n", withID(a.WaitsFor, a.ID))
 	}
 
 	if a.Grant != "" {

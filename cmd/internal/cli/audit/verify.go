@@ -96,7 +96,7 @@ func showVerified(w io.Writer, rep integrity.NodeReport) {
 			"nobody got its result, and such a certificate is revoked")
 	}
 	if rep.Uses > 0 {
-		line("batches", "%d requests to encrypt, decrypt or sign were recorded in batches, each of which is one operation", rep.Uses)
+		line("batches", "requests to encrypt, decrypt or sign: %d; each batch of them is one operation", rep.Uses)
 	}
 	line("certificates", "%d issued and %d revoked, each as the audit log records it", rep.Certificates, rep.Revocations)
 	line("approvals", "%d approved requests, each with enough valid signatures of officers", rep.Grants)

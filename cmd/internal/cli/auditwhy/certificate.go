@@ -137,7 +137,7 @@ func evidenceRows(t *table, digest string, facts []string) {
 	switch {
 	case digest == "":
 	case len(facts) > 0:
-		t.row("evidence", "digest %s, of what is shown here", digest)
+		t.row("evidence", "the audit log has the digest of the evidence above: %s", digest)
 	default:
 		t.row("evidence", "digest %s; the evidence itself was not kept", digest)
 	}

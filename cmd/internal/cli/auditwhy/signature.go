@@ -177,7 +177,7 @@ func newSignatureReport(format string, u *provedUse) (r *signatureReport, err er
 var fitTexts = map[fit]string{
 	fits:       "it fits the file",
 	changed:    "it does NOT fit the file",
-	notChecked: "the file that it is for was not given, and not checked",
+	notChecked: "the signed file was not given, so it was not compared with the signature",
 }
 
 func (r *signatureReport) rows(t *table) {

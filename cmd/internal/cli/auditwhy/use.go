@@ -217,7 +217,7 @@ func (k keyUse) memberRow(t *table, member string) {
 	}
 
 	if k.Position != nil {
-		t.row("HSM", "%s, %s in all for the uses that entry %d records together", member, asked, k.Intent)
+		t.row("HSM", "%s, %s for the whole batch of entry %d", member, asked, k.Intent)
 		return
 	}
 	t.row("HSM", "%s, %s to sign", member, asked)

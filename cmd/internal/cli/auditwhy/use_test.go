@@ -18,5 +18,5 @@ func TestAttemptsOfABatchAreNotGivenToOneUse(t *testing.T) {
 	expect.Equal(t, "the row of one use", row(), "HSM          beta, asked 2 times to sign\n")
 
 	use.Position = new(0)
-	expect.Equal(t, "the row of a batch", row(), "HSM          beta, asked 2 times in all for the uses that entry 57 records together\n")
+	expect.Equal(t, "the row of a batch", row(), "HSM          beta, asked 2 times for the whole batch of entry 57\n")
 }
