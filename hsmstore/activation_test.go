@@ -14,6 +14,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/internal/storetest"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/record"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
 )
@@ -52,6 +53,9 @@ func (s *simulated) activate() error {
 		status := s.status("vault")
 		return status.State == hsmstore.Up || status.Err != nil && strings.Contains(s.Log.String(), notActivated)
 	})
+
+	// The activation has the lock on operations until its last step, and any other operation waits for that.
+	expect.ErrorIs(s.t, "another operation", s.Store.Membership.Admit(s.ctx, "unknown", "a test"), record.ErrNoHSM)
 	return cmp.Or(err, s.status("vault").Err)
 }
 

@@ -38,7 +38,7 @@ func TestEntriesOfABackupHSM(t *testing.T) {
 		more[audit.TagSerialNumber] = "serial-far"
 		return more
 	}
-	ofKey := func(name string) fields {
+	ofBackup := func(name string) fields {
 		spki := s.key(name).SPKIHash()
 		blob := sha256.Sum256([]byte("wrapped " + name))
 		return ofToken(fields{
@@ -53,7 +53,7 @@ func TestEntriesOfABackupHSM(t *testing.T) {
 		delete(f, audit.TagGrant)
 	}
 	expect.Equal(t, "the entries", got, []fields{
-		ofToken(fields{audit.TagState: "designated"}), ofKey("papers"), ofKey("issuing"), ofToken(fields{audit.TagState: "removed"}),
+		ofToken(fields{audit.TagState: "designated"}), ofBackup("papers"), ofBackup("issuing"), ofToken(fields{audit.TagState: "removed"}),
 	})
 }
 

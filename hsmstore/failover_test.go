@@ -132,10 +132,19 @@ func (s *simulated) slots() int {
 func TestSignaturesInProgressAreTwiceTheSessionsThatAreUp(t *testing.T) {
 	t.Parallel()
 	s := newSimulated(t)
+
+	// Workers that report their sessions at the same moment can leave the queue with an outdated size, until the next report.
+	reload := func() {
+		for range 2 {
+			must(s.repair("issuing", "m1"))
+		}
+	}
+
+	reload()
 	expect.Equal(t, "the slots of two HSMs", s.slots(), 16)
 
 	s.Always("m1: load", storetest.Replying(protocol.LoadReply{Status: protocol.WorkerStatus{Serial: "serial-m1", Sessions: 2}}))
-	must(s.repair("issuing", "m1"))
+	reload()
 	expect.Equal(t, "the slots when one HSM has only two sessions", s.slots(), 12)
 
 	s.takeDown("m2")

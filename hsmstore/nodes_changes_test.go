@@ -97,6 +97,19 @@ func TestNodeRetriesASyncAndPassesOnTheUserList(t *testing.T) {
 	s.expectSameAsRows()
 }
 
+func TestSyncTakesOverTheChangesOfAKnownKey(t *testing.T) {
+	t.Parallel()
+	s := newNode(t)
+	id := s.Store.Find("papers")[0].ID
+
+	s.changeRows(record.KeyGone{ID: id, Member: "m2"}, record.KeyDescribed{ID: id, Description: "from another node"})
+	expect.ErrorIs(t, "the sync", s.hooks().Sync(s.ctx), nil)
+
+	k := s.Store.Find("papers")[0]
+	expect.Equal(t, "the HSMs", k.Members, []string{"m1"})
+	expect.Equal(t, "the description", k.Description, "from another node")
+}
+
 func TestNodeLogsUserListsThatItCannotRead(t *testing.T) {
 	t.Parallel()
 	s := newNode(t)
