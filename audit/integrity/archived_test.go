@@ -1,6 +1,7 @@
 package integrity
 
 import (
+	"context"
 	"slices"
 	"testing"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"chancery/audit"
 	"chancery/audit/archive"
 	"chancery/test/kit/expect"
+	"chancery/test/kit/inject"
 )
 
 // fillSegment fills the current tile, and copies its entries to the archive.
@@ -216,4 +218,46 @@ func TestWhatIsLeftListsTheSegmentsThatCannotBeRead(t *testing.T) {
 func TestCertificatesMayLeaveOnlyAfterTheirLastDay(t *testing.T) {
 	days := []archive.Expiring{{Day: archive.Day(yesterday)}, {Day: archive.Day(today)}, {Day: archive.Day(tomorrow)}}
 	expect.Equal(t, "the days that must be in the database", unexpired(days, today), days[1:])
+}
+
+func TestCancelledPassTakesNoSegmentForLost(t *testing.T) {
+	l := newLog(t)
+	archivedLog(l)
+	clear(l.contents)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+
+	_, unread, err := WhatIsLeft(ctx, l.source(), nil)
+	expect.ErrorIs(t, "WhatIsLeft", err, archive.ErrUnreadable)
+	expect.Equal(t, "the unread entries", unread, nil)
+}
+
+func TestSegmentThatFillsABlockReportsEachFailedReadOfATile(t *testing.T) {
+	l := newLog(t)
+	for range archive.Block {
+		for _, tile := range l.edge.Add(otherHash) {
+			l.tiles[[2]uint64{uint64(tile.Level), tile.N}] = tile.Data
+		}
+	}
+
+	err := inject.EachFault(t, "skipTiles", func() error {
+		v := newVerifier(l.source())
+		v.head = l.edge.Head()
+		return v.skipTiles(t.Context(), archive.Segment{To: archive.Block})
+	})
+	expect.Outcome(t, "skipTiles", err, "")
+}
+
+func TestReadOfACopyEndsAtTheFirstError(t *testing.T) {
+	l := newLog(t)
+	archivedLog(l)
+	copied := copySource{contents: l.contents[0]}
+	refuse := func(audit.StoredLeaf) error { return inject.ErrInjected }
+	refuseCertificate := func(Artefact) error { return inject.ErrInjected }
+
+	expect.ErrorIs(t, "StoredLeaves", copied.StoredLeaves(t.Context(), 0, 2, refuse), inject.ErrInjected)
+	expect.ErrorIs(t, "Artefacts", copied.Artefacts(t.Context(), 0, 9, refuseCertificate), inject.ErrInjected)
+
+	copied.contents.Leaves[1] = nil
+	expect.Error(t, "StoredLeaves of a malformed entry", copied.StoredLeaves(t.Context(), 1, 2, refuse), "invalid leaf")
 }

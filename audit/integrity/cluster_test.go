@@ -89,3 +89,14 @@ func TestOnlyADisabledKeyBecomesUsableAgain(t *testing.T) {
 		}
 	}
 }
+
+func TestNameOfARemovedHSMCanBeGivenToAnotherToken(t *testing.T) {
+	l := newLog(t)
+	l.begin("add-member b b", "remove-member b b", "add-member b c")
+	l.granted("", audit.OpHSMAdd, tags{audit.TagMember: "b", audit.TagSerialNumber: "b"})
+	l.granted("", audit.OpHSMState, tags{audit.TagMember: "b", audit.TagSerialNumber: "b", audit.TagState: "removed"})
+	l.granted("", audit.OpHSMAdd, tags{audit.TagMember: "b", audit.TagSerialNumber: "c"})
+	l.hsms = []HSMRow{{Name: "b", Serial: "c", Standing: "active"}}
+
+	expect.Outcome(t, "Ledger", verifyOffline(l), "")
+}

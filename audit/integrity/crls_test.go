@@ -159,6 +159,9 @@ func TestCRLIsJudgedByTheEntriesThatItCovers(t *testing.T) {
 		var missing []RevocationRow
 		err := inject.EachFault(t, name, func() (err error) {
 			wrong, missing, err = r.compareCRL(t.Context(), c.rows.source(), crlKey{}, list, recordedCRL{from: 5, covers: 10})
+			if err != nil && wrong != nil {
+				t.Errorf("%s: a failed read gives the fault %q, want none", name, wrong.What)
+			}
 			return err
 		})
 

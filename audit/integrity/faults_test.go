@@ -27,6 +27,10 @@ var validLogs = map[string]func(*testLog){
 	"backups":      backedUpKey,
 	"restore":      restoredLog,
 	"recovery":     recoveredLog,
+	"archived recovery": func(l *testLog) {
+		recoveredLog(l)
+		l.announce(l.fillSegment())
+	},
 	"expired CRL": func(l *testLog) {
 		publishedCRL(l)
 		l.now = nextYear
@@ -111,5 +115,10 @@ func TestReadTallyReportsAFailedRead(t *testing.T) {
 		_, err := ReadTally(t.Context(), l, l.head.Size)
 		return err
 	})
+	expect.Outcome(t, "ReadTally", err, "")
+}
+
+func TestTallyOfNoEntriesNeedsNoDatabase(t *testing.T) {
+	_, err := ReadTally(t.Context(), nil, 0)
 	expect.Outcome(t, "ReadTally", err, "")
 }

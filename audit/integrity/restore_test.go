@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"testing"
 
@@ -174,11 +175,18 @@ func TestRecoveryExcusesOnlyTheAnchoredCheckpointsThatItGaveUp(t *testing.T) {
 		return then(reason, func(l *testLog) { l.anchor = l.signedBy(testKey, audit.Head{Size: size}).note + "\n" })
 	}
 
+	// The generation of a key may be among the lost entries.
+	byLostKey := func(size uint64) tampering {
+		return then("", func(l *testLog) { l.anchor = l.signedAs(otherSPKI, otherKey, audit.Head{Size: size}).note + "\n" })
+	}
+
 	checkTampering(t, byCommand, recoveredLog, map[string]tampering{
-		"other entries": anchored(2, ""),
-		"last lost":     anchored(9, ""),
-		"later":         anchored(10, "entries were cut off"),
-		"not anchored":  then("do not hash to the checkpoint", func(l *testLog) { l.checkpoint(audit.Head{Size: 2}) }),
+		"other entries by a lost key": byLostKey(2),
+		"last lost by a lost key":     byLostKey(9),
+		"other entries":               anchored(2, ""),
+		"last lost":                   anchored(9, ""),
+		"later":                       anchored(10, "entries were cut off"),
+		"not anchored":                then("do not hash to the checkpoint", func(l *testLog) { l.checkpoint(audit.Head{Size: 2}) }),
 	})
 }
 
@@ -196,4 +204,32 @@ func TestReplacementGrantsItsActs(t *testing.T) {
 	expect.Error(t, "Admit before the replacement", rules.Admit(1, next), "was never made")
 	expect.Outcome(t, "Admit of the replacement", rules.Admit(1, replacement), "")
 	expect.Outcome(t, "Admit after it", rules.Admit(2, next), "")
+}
+
+func TestFalselyListedRecoveryIsAViolation(t *testing.T) {
+	l := newLog(t)
+	l.begin()
+	l.recoveries = []uint64{0}
+
+	_, isViolation := errors.AsType[*audit.Violation](verifyOffline(l))
+	expect.Equal(t, "whether Ledger reports a violation", isViolation, true)
+}
+
+func TestReplacementWithoutASignedApprovalGrantsNothing(t *testing.T) {
+	l := newLog(t)
+	l.begin()
+	grant := tags{audit.TagGrant: otherHash}
+	rules := NewRules(must(audit.DecodeLeaf(l.leaves[0].Bytes)))
+
+	expect.Outcome(t, "Admit of the replacement", rules.Admit(1, l.leaf("", audit.KindEvent, audit.OpReplace, grant)), "")
+	expect.Error(t, "Admit after it", rules.Admit(2, l.leaf("", audit.KindEvent, audit.OpConfig, grant)), "was never made")
+}
+
+func TestTruncatedEntryNamesNoRoot(t *testing.T) {
+	l := newLog(t)
+	recoveredLog(l)
+
+	for length, want := range map[int]bool{7: false, 8: true} {
+		expect.Equal(t, fmt.Sprint("a recovery of ", length, " bytes"), signedApprovalNamesRoot(l.leaves[1].Bytes[:length]), want)
+	}
 }

@@ -68,6 +68,10 @@ func TestOnlyAHoldCanBeReleased(t *testing.T) {
 		"permanent":   field("revocation", audit.TagReason, reasonKeyCompromise, "which is not on hold"),
 		"other shard": then("which the database does not", func(l *testLog) { l.releases[0].Shard = 1 }),
 		"added":       then("which no entry does", func(l *testLog) { l.releases = append(l.releases, ReleaseRow{}) }),
+		"revoked in its name": then("entry 2: it releases the hold on 01, which the database does not", func(l *testLog) {
+			l.revocations = []RevocationRow{{Issuer: testIssuer, Serial: []byte{1}, Leaf: l.releases[0].Leaf}}
+			l.releases = nil
+		}),
 	})
 }
 
@@ -137,4 +141,23 @@ func TestRoundAcceptsAnEarlierDateOnlyForAKeyCompromise(t *testing.T) {
 		"earlier": then("", func(l *testLog) { l.revocations[0].At = yesterday }),
 		"later":   then("does not match", func(l *testLog) { l.revocations[0].At = tomorrow }),
 	})
+}
+
+func TestRevocationIsRememberedOnlyUntilItsLastChange(t *testing.T) {
+	for name, scenario := range map[string]func(*testLog){
+		"a released hold": releasedHold,
+		"a raised revocation": func(l *testLog) {
+			l.begin()
+			l.revoke("superseded")
+			l.revoke(reasonKeyCompromise)
+		},
+	} {
+		l := newLog(t)
+		scenario(l)
+		v := newVerifier(l.source())
+
+		_, err := v.verifyAll(t.Context(), nil, nil)
+		expect.Outcome(t, name, err, "")
+		expect.Equal(t, name+": the revocations in memory", len(v.rows.revocations.earlier), 0)
+	}
 }

@@ -120,3 +120,18 @@ func TestSummaryVouchesWithTheFirstCheckpointOverANewKey(t *testing.T) {
 	c.Checkpoints = notes
 	expect.Equal(t, "the checkpoints", must(Summarize(c)).Vouching, []string{notes[0], notes[2]})
 }
+
+func TestSummaryOfALaterSegmentRefusesFalseClosingEntries(t *testing.T) {
+	for reason, write := range map[string]func(*testLog){
+		"not an open intent":         func(l *testLog) { l.done("", audit.OpCMS, l.event("", audit.OpConfig, nil), nil) },
+		"that it records is missing": func(l *testLog) { l.done("", audit.OpCertificate, 0, nil) },
+	} {
+		l := newLog(t)
+		l.begin()
+		l.fillSegment()
+		write(l)
+
+		_, err := Summarize(l.fillSegment())
+		expect.Error(t, "Summarize", err, reason)
+	}
+}

@@ -272,3 +272,59 @@ func TestSurplusAlarmEndsOnlyWhenItsCounterIsReset(t *testing.T) {
 		expect.Equal(t, fmt.Sprint("the number of alarms after reading ", hour), len(alarms), step.alarms)
 	}
 }
+
+func TestTimelineKeepsNoSecondWithoutSignatures(t *testing.T) {
+	var line timeline
+	line.add(today, 0)
+	expect.Equal(t, "the seconds in memory", len(line.at), 0)
+}
+
+func TestExactTimesAreDroppedOnceTheyAreAnEighthTooOld(t *testing.T) {
+	limit := today.Add(tallyKeep + tallyKeep/8)
+
+	for date, want := range map[time.Time]time.Time{limit: today, limit.Add(time.Second): limit.Add(time.Second - tallyKeep)} {
+		tally := NewTally()
+		tally.keep = tallyKeep
+		tally.exact = today
+
+		tally.dropOldTimes(date)
+		expect.Equal(t, "the oldest exact time at "+date.String(), tally.exact, want)
+	}
+}
+
+func TestCountersAreForgottenOnlyAboveTheirLimit(t *testing.T) {
+	key := [32]byte{1}
+	tally := signed(key, today, 1)
+	w := newSurplusWatch()
+	read := func(counts ...SignatureCount) {
+		w.alarms(tally, CountsReading{Counts: counts, WorkerJournals: noJournals{}})
+	}
+
+	var counts []SignatureCount
+	for n := range maxCounters + 1 {
+		counts = append(counts, SignatureCount{Token: fmt.Sprint(n), Key: key, From: yesterday, To: tomorrow})
+	}
+
+	read(counts[:maxCounters]...)
+	read()
+	expect.Equal(t, "the readings and bases at the limit", []int{len(w.at), len(w.bases)}, []int{maxCounters, maxCounters})
+
+	read(counts[maxCounters])
+	expect.Equal(t, "the readings and bases after one more", []int{len(w.at), len(w.bases)}, []int{maxCounters, maxCounters})
+}
+
+func TestOldReadingOfAResetCounterEndsItsBase(t *testing.T) {
+	key := [32]byte{1}
+	tally := signed(key, today, 1)
+	w := newSurplusWatch()
+
+	// If the first reading were still the base, the last would be 4 signatures too many.
+	for _, c := range []SignatureCount{{Count: 5, To: today.Add(time.Hour)}, {Count: 0, To: yesterday}, {Count: 9, To: tomorrow}} {
+		c.Token = "T1"
+		c.Key = key
+		c.From = yesterday.Add(-time.Hour)
+
+		alarms := w.alarms(tally, CountsReading{Counts: []SignatureCount{c}, WorkerJournals: noJournals{}})
+		expect.Equal(t, fmt.Sprint("the alarms at a count of ", c.Count), alarms, nil)
+	}
+}

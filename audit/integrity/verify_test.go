@@ -256,3 +256,13 @@ func TestOnlyTheFirstCheckpointOverANewerEntryNeedsAKnownKey(t *testing.T) {
 		expect.Error(t, "Ledger", verifyOffline(l), reason)
 	}
 }
+
+func TestNewerEntryBeyondTheHeadExcusesNoViolation(t *testing.T) {
+	l := newLog(t)
+	l.begin()
+	v := newVerifier(l.source())
+	v.head = l.head
+	cutOff := violate(l.event("", 9999, nil), "entries were cut off")
+
+	expect.ErrorIs(t, "declineIfNewer", v.declineIfNewer(t.Context(), cutOff, nil), cutOff)
+}
