@@ -191,3 +191,28 @@ func TestRollbackIsNamedByItsKind(t *testing.T) {
 		expect.Error(t, "CheckContinues", inject.EachFault(t, reason, func() error { return n.CheckContinues(t.Context(), note) }), reason)
 	}
 }
+
+func TestMissingSignatureIsLoggedWithItsCause(t *testing.T) {
+	s := newMemoryStorage(2)
+	n := s.openNode(t, audit.Options{})
+	missing := func([]byte) []audit.CheckpointLine { return []audit.CheckpointLine{{Key: "other", Err: errStorage}} }
+
+	expect.ErrorIs(t, "Sign", audit.NewCheckpointer(n.Ledger, s, severalSigner{s.signer, missing}, "").Sign(t.Context()), nil)
+	expect.Equal(t, "the warnings with the cause", n.log.count("other: "+errStorage.Error()), 1)
+}
+
+func TestMalformedCheckpointVouchesForNoNewKey(t *testing.T) {
+	s := newMemoryStorage(1)
+	signer := s.addCheckpointKey()
+	s.grow(3)
+	n := s.openNode(t, audit.Options{CheckpointKeyEntries: []uint64{signer.index}})
+
+	// The row is damaged only while the signer is looked up.
+	s.checkpoint = "damaged"
+	s.on("LastCheckpoint", func() error {
+		s.checkpoint = ""
+		return nil
+	})
+
+	expect.ErrorIs(t, "Sign", audit.NewCheckpointer(n.Ledger, s, signer, "").Sign(t.Context()), audit.ErrTampered)
+}

@@ -208,3 +208,32 @@ func TestLargeBatchIndexesNewCiphertextsBySecond(t *testing.T) {
 		expect.Equal(t, fmt.Sprintf("the numbers of %d uses", size), len(uses.IndexNumbers()), numbers)
 	}
 }
+
+func TestErasureFailsIfItsValuesCannotBeRecalled(t *testing.T) {
+	s := newMemoryStorage(1)
+	n := s.runNode(t, audit.Options{Recall: func(context.Context, uint64) error { return errStorage }})
+	n.signIn("192.0.2.1")
+
+	erased, err := n.erase("192.0.2.1")
+	expect.Error(t, "Erase", err, "fetching personal values from the archive: "+errStorage.Error())
+	expect.Equal(t, "the erased and the stored values", []int{erased, len(s.openings)}, []int{0, 1})
+}
+
+func TestEachEntryCommitsToItsValueWithAnIDAndASaltOfItsOwn(t *testing.T) {
+	s := newMemoryStorage(1)
+	n := s.runNode(t, audit.Options{})
+	ids := map[audit.OpID]bool{}
+	salts := map[[32]byte]bool{}
+
+	for index := uint64(1); index <= 2; index++ {
+		n.signIn("192.0.2.1")
+		entry := must(n.Leaf(t.Context(), index))
+		opening := s.openings[index].Openings[0]
+
+		expect.Equal(t, "whether the stored value opens the commitment", opening.Opens(entry), true)
+		ids[entry.ID] = true
+		salts[opening.Salt] = true
+	}
+
+	expect.Equal(t, "the different IDs and salts", []int{len(ids), len(salts)}, []int{2, 2})
+}

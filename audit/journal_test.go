@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"golang.org/x/mod/sumdb/tlog"
 
@@ -187,5 +189,64 @@ func TestFindLossNeedsTheArchivedLinesAfterTheDatabase(t *testing.T) {
 		journal := journalOf(t, mark)
 		expect.Equal(t, "whether FindLoss fails after "+mark, find(journal) != nil, isNeeded)
 		expect.Equal(t, "whether Extend fetches after "+mark, errors.Is(journal.Extend(3, lostArchive), os.ErrNotExist), isNeeded)
+	}
+}
+
+func TestFindLossIgnoresALineWithAMalformedIndex(t *testing.T) {
+	journal := journalOf(t, fmt.Sprintf("2 %s %064x %064x 05\n", hugeNumber, 1, 2))
+
+	loss := must(audit.FindLoss(t.Context(), newMemoryStorage(2), journal, audit.AnchorFile{}, 0, nil))
+
+	expect.Equal(t, "the serial numbers", loss.Serials, nil)
+	expect.Equal(t, "the known size", loss.Known, 2)
+}
+
+// expectClosed checks that this process has no file open whose name begins with a path, even if that file has been deleted.
+func expectClosed(t *testing.T, path string) {
+	t.Helper()
+
+	for _, descriptor := range must(filepath.Glob("/proc/self/fd/*")) {
+		if target, _ := os.Readlink(descriptor); strings.HasPrefix(target, path) {
+			t.Errorf("%s is open, want it closed", target)
+		}
+	}
+}
+
+func TestJournalThatDoesNotOpenIsClosed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path := writeFile(t, confirmation(2))
+		inUse := must(audit.OpenJournal(path))
+		expect.Error(t, "a journal that is in use", errorOf(audit.OpenJournal(path)), "stop the server first")
+		expect.ErrorIs(t, "Close", inUse.Close(), nil)
+		expectClosed(t, path)
+	})
+
+	path := writeFile(t, confirmation(2))
+	filefaults.EachFault(t, "OpenJournal", func() error {
+		defer expectClosed(t, path)
+
+		journal, err := audit.OpenJournal(path)
+		if err != nil {
+			return err
+		}
+		return journal.Close()
+	}, "safefile.IsAt", "expectClosed")
+}
+
+func TestLongRecoveryRepeatsItsMarkAfter512KiB(t *testing.T) {
+	for size, want := range map[int]int{512 << 10: 1, 512<<10 + 1: 2} {
+		journal := journalOf(t, "")
+		s := newMemoryStorage(1)
+		n := s.openNode(t, audit.Options{Journal: journal, Recover: true})
+		expect.ErrorIs(t, "BeginRecovery", journal.BeginRecovery(1, [32]byte{31: 7}), nil)
+
+		// Reopening the file lets the test pad it.
+		text := readFile(journal.Path())
+		restoreFile(journal.Path(), text+strings.Repeat("\n", size-len(text)))
+		file := must(os.OpenFile(journal.Path(), os.O_RDWR|os.O_APPEND, 0))
+		expect.ErrorIs(t, "reopening the journal", audit.ReplaceFileForTest(journal, file), nil)
+
+		expect.ErrorIs(t, "Replay", n.Replay(func(r *audit.Replay) error { return errorOf(r.Append(s.dated(1), nil)) }), nil)
+		expect.Equal(t, fmt.Sprint("the marks after ", size, " bytes"), strings.Count(readFile(journal.Path()), "recovering"), want)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"chancery/audit"
+	"chancery/test/kit/expect"
 )
 
 type vectors struct {
@@ -219,4 +220,13 @@ func FuzzDecodeLeaf(f *testing.F) {
 			t.Fatalf("%x decodes but encodes as %x, %v", b, again, err)
 		}
 	})
+}
+
+func TestTruncatedListIsAnInvalidLeaf(t *testing.T) {
+	expect.ErrorIs(t, "ParseList", errorOf(audit.ParseList([]byte{0, 2, 'a'})), audit.ErrLeaf)
+}
+
+func TestGenesisMustFitIntoALeaf(t *testing.T) {
+	_, err := audit.Genesis{Domain: "ca.example", Previous: strings.Repeat("a", audit.MaxLeaf)}.Leaf(storageTime)
+	expect.ErrorIs(t, "Leaf", err, audit.ErrLeaf)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -298,5 +299,42 @@ func TestClockRanAheadIfTheGapIsHalfOfTheWay(t *testing.T) {
 			return err
 		})
 		expect.Equal(t, fmt.Sprintf("RanAhead for %v", c), ranAhead, c.want)
+	}
+}
+
+func TestShutdownEndsAlthoughEntriesKeepArriving(t *testing.T) {
+	// Before each commit, the sequencer sees the shutdown or the next entry by chance.
+	const patience = 200
+
+	synctest.Test(t, func(t *testing.T) {
+		s := newMemoryStorage(1)
+		n := s.openNode(t, audit.Options{})
+		last := n.queue()
+		s.on("commit", func() error {
+			if s.head.Size < patience {
+				last = n.queue()
+			}
+			return nil
+		})
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+
+		expect.ErrorIs(t, "Run", n.Run(ctx), nil)
+		expect.Error(t, "the last entry", <-last, "the server is stopping")
+	})
+}
+
+func TestGrantThatAnotherNodeHasEndedAsFailedIsRefused(t *testing.T) {
+	for outcome, want := range map[string]error{"done": nil, "failed": audit.ErrConflict} {
+		s := newMemoryStorage(1)
+		n := s.runNode(t, audit.Options{Shared: true})
+
+		var grant audit.Fields
+		grant.Hash(audit.TagGrant, [32]byte{7})
+		result := slices.Clone(grant)
+		result.Text(audit.TagOutcome, outcome)
+		s.add(s.entry(audit.KindEvent, audit.OpGrantResult, result))
+
+		expect.ErrorIs(t, "an act after the result "+outcome, errorOf(n.Append(t.Context(), audit.Event(audit.OpConfig, grant))), want)
 	}
 }

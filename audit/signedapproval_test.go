@@ -182,8 +182,11 @@ func TestOnlyTheUserListInForceCounts(t *testing.T) {
 
 	expect.Equal(t, "a request of the current officers", e.InTenure([32]byte{2}, [32]byte{2}), true)
 	expect.Equal(t, "a request of the former officers", e.InTenure([32]byte{1}, [32]byte{2}), false)
-	for index, want := range map[uint64][32]byte{5: {1}, 6: {2}} {
-		userList, _ := e.InForceAt(index)
+	for index, want := range map[uint64][32]byte{0: {1}, 5: {1}, 6: {2}} {
+		userList, ok := e.InForceAt(index)
+		if !ok {
+			t.Fatalf("InForceAt(%d) finds no user list, want one", index)
+		}
 		expect.Equal(t, fmt.Sprint("the roster at entry ", index), userList.Digest(), want)
 	}
 }

@@ -66,11 +66,12 @@ func TestTrimmingTheJournalReportsEachFault(t *testing.T) {
 	filefaults.EachFault(t, "Trim", func() error {
 		restoreFile(path, text)
 		journal = must(audit.OpenJournal(path))
+		defer expectClosed(t, path)
 		defer journal.Close()
 		defer expectNoLeftover(t, path)
 
 		return journal.Trim(1500, func([]byte) error { return nil })
-	}, append(sparedFileCalls, "audit.OpenJournal", "expectNoLeftover")...)
+	}, append(sparedFileCalls, "audit.OpenJournal", "expectNoLeftover", "expectClosed")...)
 
 	mark := fmt.Sprintf("1500 archived %x - -\n", sha256.Sum256([]byte(journalLines(1000, 1500))))
 	expect.Equal(t, "the journal", readFile(path), mark+journalLines(1500, 1512))

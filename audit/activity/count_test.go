@@ -213,3 +213,32 @@ func TestRunWarnsOnceAMinuteWhileItCannotWrite(t *testing.T) {
 		expect.Equal(t, "the warnings in 150 seconds", strings.Count(logged.String(), "could not be counted"), 3)
 	})
 }
+
+func TestMalformedEntryCountsForNothing(t *testing.T) {
+	log := &memoryLog{}
+	log.sign(t, "ada", endOfMarch, audit.KindDone)
+	log.leaves[1] = append(log.leaves[1], 0)
+	log.fillTo(t, 256)
+
+	_, err := log.counter().Step(t.Context())
+	expect.Outcome(t, "Step", err, "")
+	expect.Equal(t, "the counts", log.counts, nil)
+}
+
+func TestStepReadsItsEntriesOnce(t *testing.T) {
+	log := &memoryLog{}
+	log.sign(t, "ada", endOfMarch, audit.KindDone)
+	log.fillTo(t, 256)
+
+	counter := log.counter()
+	read := counter.Leaves
+	var ranges [][2]uint64
+	counter.Leaves = func(ctx context.Context, from, to uint64, fn func(uint64, []byte) error) error {
+		ranges = append(ranges, [2]uint64{from, to})
+		return read(ctx, from, to, fn)
+	}
+
+	_, err := counter.Step(t.Context())
+	expect.Outcome(t, "Step", err, "")
+	expect.Equal(t, "the ranges that were read", ranges, [][2]uint64{{0, 256}})
+}

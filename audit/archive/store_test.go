@@ -41,3 +41,13 @@ func TestFolderReportsMissingFilesAndFolders(t *testing.T) {
 	expect.Outcome(t, "Put", dir.Put(t.Context(), "file", nil), "")
 	expect.Error(t, "Put below a file", dir.Put(t.Context(), "file/a/b", nil), "mkdir")
 }
+
+func TestFolderReadsAFileOfTheLargestSize(t *testing.T) {
+	dir := t.TempDir()
+	largest := filepath.Join(dir, "largest")
+	expect.Outcome(t, "making a sparse file", errors.Join(os.WriteFile(largest, nil, 0o600), os.Truncate(largest, 256<<20)), "")
+
+	data, err := archive.Folder(dir).Get(t.Context(), "largest")
+	expect.Outcome(t, "Get", err, "")
+	expect.Equal(t, "the size", len(data), 256<<20)
+}

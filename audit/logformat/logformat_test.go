@@ -3,6 +3,7 @@ package logformat_test
 import (
 	"crypto/sha256"
 	"fmt"
+	"strings"
 	"testing"
 
 	"golang.org/x/mod/sumdb/tlog"
@@ -51,4 +52,18 @@ func TestOnlyPurposesHaveNames(t *testing.T) {
 
 	_, err := logformat.ParsePurpose("")
 	expect.Error(t, "ParsePurpose of nothing", err, "unknown key purpose")
+}
+
+func TestNameOfADigestMustFitItsLengthByte(t *testing.T) {
+	const longest = 255 - len("chancery//v1")
+
+	expect.Boundary(t, "the length of the name", longest, longest+1, func(length int) (err error) {
+		defer func() {
+			if cause := recover(); cause != nil {
+				err = fmt.Errorf("%v", cause)
+			}
+		}()
+		logformat.Digest(strings.Repeat("a", length), nil)
+		return nil
+	})
 }

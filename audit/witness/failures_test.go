@@ -109,3 +109,16 @@ func TestUnchangedCheckpointTakesOneRequest(t *testing.T) {
 		expect.Equal(t, "the requests in a minute", requests.Load(), 1)
 	})
 }
+
+func TestRunEndsOnlyAfterItsRequests(t *testing.T) {
+	var ended atomic.Bool
+	var slow hosts
+	slow.Store("one.example", http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		<-r.Context().Done()
+		time.Sleep(time.Second)
+		ended.Store(true)
+	}))
+
+	submitOnce(t, newLog(), witnessAt("one.example"), &slow)
+	expect.Equal(t, "whether the request has ended", ended.Load(), true)
+}
