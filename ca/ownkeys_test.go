@@ -27,7 +27,13 @@ func TestBlockKeyRefusesOwnKeys(t *testing.T) {
 // nodeWithLostKeys returns a node whose keys are on no HSM.
 func nodeWithLostKeys(t *testing.T, h *catest.CA, views ...view) *catest.Node {
 	t.Helper()
-	records := must(h.DB.Cluster().Keys(t.Context()))
+	return nodeWithLostRecords(t, h, must(h.DB.Cluster().Keys(t.Context())), views...)
+}
+
+// nodeWithLostRecords is nodeWithLostKeys with other rows of keys.
+func nodeWithLostRecords(t *testing.T, h *catest.CA, records []hsmstore.KeyRecord, views ...view) *catest.Node {
+	t.Helper()
+
 	for i := range records {
 		records[i].Members = nil
 	}
@@ -48,4 +54,18 @@ func TestRevokeIssuerRefusesWhenParentKeyIsLost(t *testing.T) {
 
 	node := nodeWithLostKeys(t, h.CA)
 	expect.Error(t, "without the root's key", node.Revoker.MayRevokeIssuer(t.Context(), "issuing", "superseded"), "key of root was lost")
+}
+
+// The audit log records no replacement of HSMs, so whatever the rows of a key say, it has not been lost.
+func TestRowsAloneDoNotPutTheLossOfAKeyOnRecord(t *testing.T) {
+	h := home(t)
+	records := must(h.DB.Cluster().Keys(t.Context()))
+	for i := range records {
+		records[i].State = hsmstore.KeyDisabled
+		records[i].CreationEntry = 0
+	}
+	issuer := must(nodeWithLostRecords(t, h.CA, records).Registry.Issuer("issuing"))
+
+	expect.Equal(t, "KeyUnavailable", issuer.KeyUnavailable(), true)
+	expect.Equal(t, "KeyUnavailableOnRecord", issuer.KeyUnavailableOnRecord(), false)
 }

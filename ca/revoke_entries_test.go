@@ -11,6 +11,7 @@ import (
 	"chancery/ca/revocation"
 	"chancery/internal/crlentry"
 	"chancery/test/kit/catest"
+	"chancery/test/kit/csrtest"
 	"chancery/test/kit/expect"
 )
 
@@ -36,6 +37,8 @@ func TestWhatRevocationsRecord(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, *fixture){
 		"a hold and its release":         testHoldAndReleaseHaveTheirRequesterAndComment,
 		"a certificate of a predecessor": testRevocationAfterARestoreNamesThePredecessor,
+		"a blocked key":                  testBlockAndUnblockHaveTheirKeyReasonAndRequester,
+		"a compromise":                   testCompromiseNamesTheBlockedKey,
 		"an imported CRL":                testImportedCRLWakesThePublisherOnlyForNews,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, h) })
@@ -51,6 +54,8 @@ func testHoldAndReleaseHaveTheirRequesterAndComment(t *testing.T, h *fixture) {
 	release := revocation.ReleaseRequest{Serial: hold.Serial, Requester: "officer:ada", Comment: "the laptop was found"}
 	expect.ErrorIs(t, "Release", a.Revoker.Release(t.Context(), release), nil)
 	var want audit.Fields
+	want.Hash(audit.TagIssuer, h.spki(t, "issuing"))
+	want.Bytes(audit.TagSerial, csrtest.Unhex(t, hold.Serial))
 	want.Text(audit.TagRequester, release.Requester)
 	want.Text(audit.TagComment, release.Comment)
 	want.Shard(3)
@@ -62,6 +67,40 @@ func testHoldAndReleaseHaveTheirRequesterAndComment(t *testing.T, h *fixture) {
 	want = nil
 	want.Text(audit.TagComment, limited.Comment)
 	want.Text(audit.TagState, ca.StateLimited)
+	h.expectLastEntry(t, want)
+}
+
+func testBlockAndUnblockHaveTheirKeyReasonAndRequester(t *testing.T, h *fixture) {
+	now := h.Now()
+	revoker := h.nodeWith(t, clockAt(now)).Revoker
+	change := revocation.KeyChange{Key: newCodeKey().SPKIHash(), Reason: "found in a repository", Requester: "officer:ada"}
+
+	var want audit.Fields
+	want.Hash(audit.TagBlocked, change.Key)
+	want.Text(audit.TagReason, change.Reason)
+	want.Text(audit.TagRequester, change.Requester)
+	want.Uint64(audit.TagRevokedAt, uint64(now.Unix()))
+
+	expect.ErrorIs(t, "BlockKey", revoker.BlockKey(t.Context(), change), nil)
+	h.expectLastEntry(t, want)
+	expect.ErrorIs(t, "UnblockKey", revoker.UnblockKey(t.Context(), change), nil)
+	h.expectLastEntry(t, want)
+}
+
+func testCompromiseNamesTheBlockedKey(t *testing.T, h *fixture) {
+	c := h.Issue(t, h.Authority, csrtest.GoodWithNewKey("leaked.lab.example"))
+	now := h.Now()
+	request := revocation.Request{Serial: c.Serial, Reason: ca.KeyCompromise, Since: h.ago(time.Minute), Requester: "officer:ada"}
+	expect.ErrorIs(t, "Revoke", h.nodeWith(t, clockAt(now)).Revoker.Revoke(t.Context(), request), nil)
+
+	var want audit.Fields
+	want.Hash(audit.TagIssuer, h.spki(t, "issuing"))
+	want.Bytes(audit.TagSerial, csrtest.Unhex(t, c.Serial))
+	want.Text(audit.TagReason, "keyCompromise")
+	want.Uint64(audit.TagRevokedAt, uint64(now.Unix()))
+	want.Text(audit.TagRequester, request.Requester)
+	want.Uint64(audit.TagCompromised, uint64(request.Since.Unix()))
+	want.Hash(audit.TagBlocked, c.Key)
 	h.expectLastEntry(t, want)
 }
 

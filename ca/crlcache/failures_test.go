@@ -112,3 +112,14 @@ func TestEvictedCRLIsPreloadedIfItFillsHalfOfTheMemory(t *testing.T) {
 		n.serves(shard(1), 2)
 	})
 }
+
+func TestRequestedCRLIsKeptEvenIfItIsLargerThanTheMemory(t *testing.T) {
+	onNode(t, 0, func(_ *testing.T, n *node) {
+		n.store(shard(1), 1)
+		n.serves(shard(1), 1)
+		n.issue(shard(1), 2)
+
+		n.database(unavailable, unavailable)
+		n.serves(shard(1), 2)
+	})
+}

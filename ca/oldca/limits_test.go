@@ -76,3 +76,15 @@ func TestMalformedTableIsRefusedWholeAndByName(t *testing.T) {
 	_, err = firstOf(oldca.CSV, writeRecords(t, "serial,cancelled\n1a,\n"))
 	expect.Error(t, "an unknown column", err, `records: line 1: the column "cancelled"`)
 }
+
+func TestFileOfCertificatesIsLimitedTo256MiB(t *testing.T) {
+	path := writeRecords(t, "")
+
+	for size, want := range map[int64]bool{256 << 20: false, 256<<20 + 1: true} {
+		expect.ErrorIs(t, "making a sparse file", os.Truncate(path, size), nil)
+
+		_, err := firstOf(oldca.PEM, path)
+		isTooLarge := strings.Contains(fmt.Sprint(err), "not a file of at most 256 MiB")
+		expect.Equal(t, fmt.Sprint("whether ", size, " bytes are too many"), isTooLarge, want)
+	}
+}

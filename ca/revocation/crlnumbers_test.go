@@ -144,3 +144,19 @@ func TestOnlyShardZeroIsNarrowedToItsScope(t *testing.T) {
 		expect.Equal(t, fmt.Sprint("the entries of shard ", shard), len(plan.withinScope([]ca.RevokedSerial{{Shard: 0}, {Shard: 1}})), want)
 	}
 }
+
+// noneAhead is a database in which no CRL is dated in the future.
+type noneAhead struct{ ca.CRLRows }
+
+func (noneAhead) CRLsAhead(context.Context, time.Time) ([]ca.CRLRecord, error) { return nil, nil }
+
+func TestRoundForgetsTheFailureOfACRLThatIsNoLongerAhead(t *testing.T) {
+	pub := newBarePublisher()
+	pub.cfg.Storage.CRLs = noneAhead{}
+	pub.recordReplacement(&ca.Issuer{}, ca.CRLRecord{}, time.Now(), errors.New("no HSM"))
+
+	_, err := pub.futureCRLs(t.Context(), nil)
+	expect.ErrorIs(t, "futureCRLs", err, nil)
+	_, err = pub.FromFuture()
+	expect.ErrorIs(t, "the failure", err, nil)
+}

@@ -1,6 +1,7 @@
 package san_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -27,6 +28,7 @@ func TestNamesAreAcceptedUpToTheirLength(t *testing.T) {
 		{san.UPN, "*@corp.example", 256 + len("@corp.example")},
 		{san.URI, "https://corp.example/*", san.MaxURI},
 		{san.URI, "urn:plant:*", san.MaxURI},
+		{san.URI, "ID:*", san.MaxURI},
 		{san.Device, "*", 64},
 	} {
 		expect.Boundary(t, "the length of "+c.pattern, c.limit, c.limit+1, func(length int) error {
@@ -49,6 +51,7 @@ func TestNamesAreAcceptedAtTheEndsOfTheirAlphabet(t *testing.T) {
 		{san.Email, "a.b@corp.example", "ab.@corp.example"},
 		{san.URI, "https://corp.example/~a", "https://corp.example/\x7fa"},
 		{san.URI, "https://corp.example/a", "https://corp.example/ a"},
+		{san.URI, "https://corp.example/?q=%20", "https://corp.example/?q=%ZZ"},
 		{san.URI, "urn:plant:~a", "urn:plant:\x7fa"},
 		{san.URI, "urn:plant:!a", "urn:plant: a"},
 	} {
@@ -63,5 +66,19 @@ func TestANumberIsAnAddressFromTheFirstOctetOn(t *testing.T) {
 	for text, want := range map[string]string{"16777215": "", "16777216": "1.0.0.0", "1.2.3.4": "1.2.3.4", "1.2.3.4.5": ""} {
 		address, _ := san.AddressIn(text)
 		expect.Equal(t, "AddressIn of "+text, address.Value, want)
+	}
+}
+
+func TestASCIIEndsWithByte127(t *testing.T) {
+	for last, reason := range map[string]string{"\x7f": "only letters, digits", "\x80": "not as Unicode"} {
+		_, err := san.Parse(san.DNS, "host"+last)
+		expect.Error(t, fmt.Sprintf("a host with %q", last), err, reason)
+		expect.Equal(t, fmt.Sprintf("IsASCII(%q)", last), san.IsASCII(last), last == "\x7f")
+	}
+}
+
+func TestOnlyACommonNameBeyondPrintableASCIIIsMappedToAHost(t *testing.T) {
+	for text, want := range map[string]string{"Host~1": "Host~1", "Host\u3002example": "host.example"} {
+		expect.Equal(t, "AsHost of "+text, san.AsHost(text), want)
 	}
 }
