@@ -70,6 +70,8 @@ func FuzzCutValues(f *testing.F) {
 func TestTruncatedValuesAreRefused(t *testing.T) {
 	for _, values := range [][]any{{int64(300)}, {"text"}, {nil, int64(1), ""}} {
 		encoded := dbkey.AppendValues(nil, values)
+		_, _, err := dbkey.CutValues(encoded)
+		expect.ErrorIs(t, fmt.Sprintf("all bytes of %v", values), err, nil)
 
 		for length := range len(encoded) {
 			_, _, err := dbkey.CutValues(encoded[:length])
@@ -85,4 +87,24 @@ func TestEachCiphertextHasItsOwnSalt(t *testing.T) {
 
 	expect.ErrorIs(t, "Encrypt", errors.Join(firstErr, secondErr), nil)
 	expect.Equal(t, "whether the salts are equal", bytes.Equal(first[:8], second[:8]), false)
+}
+
+func TestWrappedKeyIsHiddenAndOpensOnlyInItsContext(t *testing.T) {
+	wrapping := dbkey.New([]byte("secret"))
+	key := [32]byte{1, 2, 3}
+	wrapped, tag := wrapping.Wrap("label", 1, key)
+	expect.Equal(t, "whether the key is in clear", wrapped == key, false)
+
+	unwrapped, _ := wrapping.Unwrap("label", 1, wrapped, tag)
+	expect.Equal(t, "the unwrapped key", unwrapped, key)
+
+	_, ok := wrapping.Unwrap("label", 2, wrapped, tag)
+	expect.Equal(t, "whether it opens in another context", ok, false)
+}
+
+func TestCiphertextNeedsAWholeSalt(t *testing.T) {
+	for length, reason := range map[int]string{15: "too short", 16: "message authentication failed"} {
+		_, err := dbkey.New([]byte("secret")).Decrypt("label", make([]byte, length))
+		expect.Error(t, fmt.Sprintf("Decrypt of %d bytes", length), err, reason)
+	}
 }

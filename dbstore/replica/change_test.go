@@ -70,6 +70,9 @@ func TestMalformedChangeIsRefused(t *testing.T) {
 		expect.Error(t, fmt.Sprintf("the first %d bytes", length), err, "malformed")
 	}
 
+	unknown := replica.Change{Table: &replica.Layout{Name: "other"}}.Append(nil)
+	expect.Error(t, "an unknown table", schema.EachChange(unknown, nil), `protects no table "other"`)
+
 	shortRow := replica.Change{Table: schema[0], Old: []any{"a"}}.Append(nil)
 	expect.Error(t, "an old row of one column", schema.EachChange(shortRow, nil), "has 1 columns")
 
