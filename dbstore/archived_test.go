@@ -83,6 +83,11 @@ func noteOfSize(size uint64) string {
 
 // archiveTile moves the tile that begins at an index to the archive, with its openings. Its first entry stays. change may be nil.
 func (n *protectedNode) archiveTile(from uint64, change func(*archive.Contents)) {
+	n.archiveTileExcept(from, from, change)
+}
+
+// archiveTileExcept is [protectedNode.archiveTile] with any entry that stays.
+func (n *protectedNode) archiveTileExcept(from, stays uint64, change func(*archive.Contents)) {
 	ctx, to := n.t.Context(), from+audit.TileWidth
 	contents := &archive.Contents{From: from}
 	n.must(n.store.Leaves(ctx, from, to, func(_ uint64, leaf []byte) error {
@@ -98,15 +103,15 @@ func (n *protectedNode) archiveTile(from uint64, change func(*archive.Contents))
 	}
 
 	var kept archive.KeptHasher
-	kept.Add(from, contents.Leaves[0])
+	kept.Add(stays, contents.Leaves[stays-from])
 	record := read(n.files.Write(ctx, n.ledger.ID(), contents))
 	record.Horizon = sampleEnd
-	record.Summary = archive.Summary{Kept: []uint64{from}, KeptHash: kept.Sum(), Subjects: []int64{1, 1}}
+	record.Summary = archive.Summary{Kept: []uint64{stays}, KeptHash: kept.Sum(), Subjects: []int64{1, 1}}
 	entry, put, err := record.Announce()
 	n.must(err)
 
 	read(n.ledger.Append(ctx, entry, put))
-	n.must(n.ledger.Write(ctx, archive.DropEntries{From: from, To: to, Except: []uint64{from}}, archive.Cleared{From: from, To: to}))
+	n.must(n.ledger.Write(ctx, archive.DropEntries{From: from, To: to, Except: []uint64{stays}}, archive.Cleared{From: from, To: to}))
 
 	personal := read(n.files.WritePersonal(ctx, archive.Segment{Record: record}, n.openings(audit.OpeningQuery{From: from, To: to})))
 	n.must(n.ledger.Write(ctx, archive.PutPersonal{Segment: from, Personal: personal}))
@@ -317,6 +322,20 @@ func TestRemainingEntriesAreProvedThroughTheSegments(t *testing.T) {
 		n.forcibly(c.statement)
 		expect.Error(t, c.statement, errorOf(n.store.History().Newest(t.Context())), c.reason)
 	}
+}
+
+func TestDecisionMayLeaveAsTheFirstEntryOfASegment(t *testing.T) {
+	n := newNodeWithArchive(t, nodeSecret)
+	n.wrap = nil
+	n.must(n.start())
+
+	n.grow(audit.TileWidth)
+	n.must(n.decide())
+	n.grow(2 * audit.TileWidth)
+	n.archiveTile(0, nil)
+	n.archiveTileExcept(audit.TileWidth, audit.TileWidth+1, nil)
+
+	n.expectDecisions(0, audit.AllEntries, false)
 }
 
 func TestMalformedFilesOfTheArchiveAreTampering(t *testing.T) {

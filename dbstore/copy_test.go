@@ -95,6 +95,18 @@ func TestLoadingPostgresReportsEachFailure(t *testing.T) {
 	expect.Error(t, "a text in a number", tables.LoadPostgres(ctx, target, file), "loading table archive_trace: ")
 	read(raw.Exec("DELETE FROM archive_trace"))
 
+	const restoreHead = "INSERT INTO ledger_head TABLE earlier; DROP TABLE earlier"
+	rawTarget := behind(t, target)
+	for _, c := range []struct{ obstacle, removal, reason string }{
+		{"CREATE TABLE earlier AS TABLE ledger_head; DELETE FROM ledger_head", restoreHead, "no rows"},
+		{"REVOKE SELECT ON archive_claim FROM CURRENT_USER", "GRANT SELECT ON archive_claim TO CURRENT_USER", "permission denied"},
+		{"REVOKE DELETE ON archive_claim FROM CURRENT_USER", "GRANT DELETE ON archive_claim TO CURRENT_USER", "permission denied"},
+	} {
+		read(rawTarget.Exec(c.obstacle))
+		expect.Error(t, c.obstacle, tables.LoadPostgres(ctx, target, file), c.reason)
+		read(rawTarget.Exec(c.removal))
+	}
+
 	err := inject.EachFault(t, "LoadPostgres", func() error { return tables.LoadPostgres(ctx, target, file) },
 		"dbstore.openSQLite", "dbstore.openPostgres", "dbstore.(*Store).Close")
 	expect.ErrorIs(t, "LoadPostgres", err, nil)
