@@ -216,3 +216,10 @@ func TestMalformedCheckpointVouchesForNoNewKey(t *testing.T) {
 
 	expect.ErrorIs(t, "Sign", audit.NewCheckpointer(n.Ledger, s, signer, "").Sign(t.Context()), audit.ErrTampered)
 }
+
+func TestCheckpointOfAnotherKeyIsNotCompared(t *testing.T) {
+	s := newMemoryStorage(4)
+	n := s.openNode(t, audit.Options{})
+
+	expect.Error(t, "CheckContinues", n.CheckContinues(t.Context(), s.signedBy(newPlainStorage(1).signer)), "no verifiable signatures")
+}

@@ -237,3 +237,18 @@ func TestEachEntryCommitsToItsValueWithAnIDAndASaltOfItsOwn(t *testing.T) {
 
 	expect.Equal(t, "the different IDs and salts", []int{len(ids), len(salts)}, []int{2, 2})
 }
+
+func TestOpeningsAreDecodedOnlyWhole(t *testing.T) {
+	for _, last := range []string{"", "192.0.2.1"} {
+		openings := []audit.Opening{
+			{Tag: audit.TagAsked, Salt: [32]byte{1}, Value: []byte("a")},
+			{Tag: audit.TagAddress, Value: []byte(last)},
+		}
+		encoded := audit.EncodeOpenings(openings)
+
+		decoded, err := audit.DecodeOpenings(encoded)
+		expect.ErrorIs(t, "DecodeOpenings", err, nil)
+		expect.Equal(t, "the openings", decoded, openings)
+		expect.Error(t, "without the last byte", errorOf(audit.DecodeOpenings(encoded[:len(encoded)-1])), "openings are truncated")
+	}
+}

@@ -338,3 +338,33 @@ func TestGrantThatAnotherNodeHasEndedAsFailedIsRefused(t *testing.T) {
 		expect.ErrorIs(t, "an act after the result "+outcome, errorOf(n.Append(t.Context(), audit.Event(audit.OpConfig, grant))), want)
 	}
 }
+
+func TestBatchDoesNotWaitOnceTheCrowdIsBack(t *testing.T) {
+	const commitTakes, crowd = time.Millisecond, 8
+
+	synctest.Test(t, func(t *testing.T) {
+		s := newMemoryStorage(1)
+		s.on("commit", func() error {
+			time.Sleep(commitTakes)
+			return nil
+		})
+		n := s.openNode(t, audit.Options{})
+		var results []<-chan error
+		for range crowd {
+			results = append(results, n.queue())
+		}
+
+		ended := inBackground(func() error { return n.Run(t.Context()) })
+		t.Cleanup(func() { <-ended })
+		synctest.Sleep(commitTakes)
+
+		began := time.Now()
+		for range crowd {
+			results = append(results, n.queue())
+		}
+		for _, result := range results {
+			expect.ErrorIs(t, "an entry", <-result, nil)
+		}
+		expect.Equal(t, "the time of the second batch", time.Since(began), commitTakes)
+	})
+}
