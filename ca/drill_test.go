@@ -67,10 +67,12 @@ func TestDrill(t *testing.T) {
 	}
 	before := h.Ledger.Head().Size
 	begin := time.Now()
-	toll, err := h.Authority.Drills.Drill(t.Context(), "limited", "limited-2", nil)
+	var examined int
+	toll, err := h.Authority.Drills.Drill(t.Context(), "limited", "limited-2", func(n int) { examined = n })
 	if err != nil {
 		t.Fatal(err)
 	}
+	expect.Equal(t, "the last report of progress", examined, toll.Certificates)
 	t.Logf("%d certificates in %s", toll.Certificates, time.Since(begin))
 	if got := h.Ledger.Head().Size; got != before {
 		t.Errorf("a rehearsal wrote %d entries", got-before)
@@ -86,6 +88,9 @@ func TestDrill(t *testing.T) {
 		t.Errorf("no certificate is refused, want at least one: %+v", toll.Rules)
 	}
 	expect.Equal(t, "the number of replaced certificates", toll.Replaced, 0)
+	expect.Equal(t, "the number of cases", len(toll.Cases)+toll.More, toll.Waiting+toll.Refused)
+	isOfKey := func(c firedrill.ImpactCount) bool { return c.What == "csr.subjectPublicKeyInfo" }
+	expect.Equal(t, "whether the rule about keys is listed", slices.ContainsFunc(toll.Rules, isOfKey), true)
 	at := slices.IndexFunc(toll.Cases, func(c firedrill.ImpactCase) bool { return c.Serial == blocked.Serial })
 	if at < 0 || toll.Cases[at].Rule != "csr.subjectPublicKeyInfo" || !strings.Contains(toll.Cases[at].Why, "found in a repository") {
 		t.Errorf("the blocked key is not listed: %+v", toll.Rules)

@@ -2,10 +2,12 @@ package ca_test
 
 import (
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/asn1"
 	"slices"
 	"testing"
 
+	"chancery/admin/quorum"
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/test/kit/catest"
@@ -41,4 +43,17 @@ func TestEncodedCertificateMustMatchWhatWasDecided(t *testing.T) {
 		prepared := must(h.Authority.Prepare(t.Context(), serverRequest("b.lab.internal")))
 		expect.Outcome(t, c.name, ca.ReencodeForTest(prepared, c.change), c.reason)
 	}
+}
+
+func TestNewIssuerHasItsLimitsAndMustBeLoadable(t *testing.T) {
+	spec := catest.SpareSpec
+	spec.Limits = must(certprofile.ParseConstraints([]string{"dns:lab.internal"}, nil))
+	grant := grantOf(quorum.SignCAAct("root", spec.Name))
+	prepared := must(home(t).Authority.Hierarchy.PrepareIssuer(t.Context(), grant, spec))
+	expect.Contains(t, "the certificate", string(ca.TBSForTest(prepared)), "\x82\x0clab.internal")
+
+	// One permitted subtree with a minimum, which must be 0 (RFC 5280 §4.2.1.10).
+	unsupported := csrtest.Ext([]int{2, 5, 29, 30}, []byte("\x30\x15\xa0\x13\x30\x11\x82\x0clab.internal\x80\x01\x01"))
+	err := ca.ReencodeForTest(prepared, func(c *x509.Certificate) { c.ExtraExtensions = []pkix.Extension{unsupported} })
+	expect.Error(t, "unsupported constraints", err, "an issuer cannot work with it")
 }

@@ -63,3 +63,14 @@ func TestFillPageFailsWithALaterPage(t *testing.T) {
 	_, err := ca.FillPage(t.Context(), find, ca.Query{Limit: 1})
 	expect.ErrorIs(t, "FillPage", err, audit.ErrUnavailable)
 }
+
+func TestFullPageNeedsNoFurtherSearch(t *testing.T) {
+	var limits []int
+	find := func(ctx context.Context, q ca.Query) (ca.Page, error) {
+		limits = append(limits, q.Limit)
+		return inStepsOfFour([]uint64{19, 15, 14})(ctx, q)
+	}
+
+	must(ca.FillPage(t.Context(), find, ca.Query{Before: 20, Limit: 2}))
+	expect.Equal(t, "the limits of the searches", limits, []int{2, 1})
+}

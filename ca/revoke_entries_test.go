@@ -6,8 +6,11 @@ import (
 	"testing"
 	"time"
 
+	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/firedrill"
 	"chancery/ca/revocation"
 	"chancery/internal/crlentry"
 	"chancery/test/kit/catest"
@@ -38,6 +41,9 @@ func TestWhatRevocationsRecord(t *testing.T) {
 		"a hold and its release":         testHoldAndReleaseHaveTheirRequesterAndComment,
 		"a certificate of a predecessor": testRevocationAfterARestoreNamesThePredecessor,
 		"a blocked key":                  testBlockAndUnblockHaveTheirKeyReasonAndRequester,
+		"a list for the officers":        testChosenListHasItsRequesterAndPurpose,
+		"a report of a fire drill":       testReportHasItsIssuerRequesterAndReason,
+		"an issuer":                      testRevokedIssuerHasItsGrantAndIsKnownAtOnce,
 		"a compromise":                   testCompromiseNamesTheBlockedKey,
 		"an imported CRL":                testImportedCRLWakesThePublisherOnlyForNews,
 	} {
@@ -102,6 +108,38 @@ func testCompromiseNamesTheBlockedKey(t *testing.T, h *fixture) {
 	want.Uint64(audit.TagCompromised, uint64(request.Since.Unix()))
 	want.Hash(audit.TagBlocked, c.Key)
 	h.expectLastEntry(t, want)
+}
+
+func testChosenListHasItsRequesterAndPurpose(t *testing.T, h *fixture) {
+	err := h.Authority.Revoker.KeepChosen(t.Context(), &revocation.Chosen{}, &admin.RevokeManyParameters{}, "officer:ada", "")
+	expect.ErrorIs(t, "KeepChosen", err, nil)
+
+	var want audit.Fields
+	want.Text(audit.TagRequester, "officer:ada")
+	want.Text(audit.TagReason, "certificates that officers are asked to revoke")
+	h.expectLastEntry(t, want)
+}
+
+func testReportHasItsIssuerRequesterAndReason(t *testing.T, h *fixture) {
+	must(h.Authority.Drills.KeepReport(t.Context(), &firedrill.Report{Issuer: "issuing", By: "officer:ada"}, ""))
+
+	var want audit.Fields
+	want.Hash(audit.TagIssuer, h.spki(t, "issuing"))
+	want.Text(audit.TagIssuerName, "issuing")
+	want.Text(audit.TagRequester, "officer:ada")
+	want.Text(audit.TagReason, "fire drill")
+	h.expectLastEntry(t, want)
+}
+
+func testRevokedIssuerHasItsGrantAndIsKnownAtOnce(t *testing.T, h *fixture) {
+	a := h.ownNode(t)
+	grant := grantOf(quorum.RevokeIssuerAct("limited", "superseded"))
+	expect.ErrorIs(t, "RevokeIssuer", a.Revoker.RevokeIssuer(t.Context(), grant, "limited", "superseded"), nil)
+
+	var want audit.Fields
+	want.Hash(audit.TagGrant, grant.Hash())
+	h.expectLastEntry(t, want)
+	expect.Equal(t, "Revoked", must(a.Registry.Issuer("limited")).Revoked(), true)
 }
 
 func testRevocationAfterARestoreNamesThePredecessor(t *testing.T, h *fixture) {

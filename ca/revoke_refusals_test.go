@@ -12,6 +12,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/quorum"
+	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/revocation"
 	"chancery/internal/refusal"
@@ -181,4 +182,12 @@ func TestFullPageIsFollowedByAnother(t *testing.T) {
 	} {
 		expect.ErrorIs(t, what, err, errSecondPage)
 	}
+}
+
+func TestBulkRevocationReadsNoRowsForABrokenOrEmptyList(t *testing.T) {
+	revoker := home(t).nodeWith(t, failing(audit.ErrUnavailable, "BySerials")).Revoker
+	broken := func(yield func(string, error) bool) { yield("", inject.ErrInjected) }
+
+	expect.ErrorIs(t, "a broken list", errorOf(revoker.RevokeMany(t.Context(), revocation.BulkRequest{}, broken)), inject.ErrInjected)
+	expect.ErrorIs(t, "an empty list", errorOf(revoker.RevokeMany(t.Context(), revocation.BulkRequest{}, listOf())), nil)
 }

@@ -80,3 +80,16 @@ func TestRequiredPoliciesAreListedInOrderAndOnce(t *testing.T) {
 	expect.Error(t, "Allows", path.Allows(&x509.Certificate{}, nil),
 		"issuer strict requires a certificate policy; add one of these to the policies of the profile: 1.2.3, 1.2.4")
 }
+
+func TestColonInThePathOfAURIMattersOnlyUnderConstraintsOnURIs(t *testing.T) {
+	names := []san.Name{{Kind: san.URI, Value: "spiffe://host.lab/a:b"}}
+
+	for reason, domains := range map[string][]string{"": nil, "OpenSSL does not find its host": {".lab"}} {
+		root := authority{}.sign("Root CA", func(c *x509.Certificate) {
+			c.PermittedDNSDomains = []string{"lab"}
+			c.PermittedURIDomains = domains
+		})
+		path := certpath.Path{must(certpath.Read("root", root.cert))}
+		expect.Outcome(t, "Allows", path.Allows(&x509.Certificate{}, names), reason)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"crypto/x509/pkix"
 	"encoding/asn1"
 	"encoding/hex"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -162,4 +163,22 @@ func TestLintOfAMailboxIsSkippedOnlyIfTheSubjectCanHaveOne(t *testing.T) {
 		lints := serverProfile(t, `"subject": `+subject).LintSet.Names()
 		expect.Equal(t, "whether it runs with "+subject, slices.Contains(lints, "e_subj_email_not_in_san"), want)
 	}
+}
+
+func TestAddedLintIsCountedOnceAndItsSetIsShared(t *testing.T) {
+	usual := serverProfile(t, "").LintSet
+	members := fmt.Sprintf(`"lints": {"add": [%q]}`, usual.Names()[0])
+	set := serverProfile(t, members).LintSet
+
+	expect.Equal(t, "whether two profiles share the set", set == serverProfile(t, members).LintSet, true)
+	_, want, _ := strings.Cut(usual.Name, " set ")
+	_, got, _ := strings.Cut(set.Name, " set ")
+	expect.Equal(t, "the number and the digest of its lints", got, want)
+}
+
+func TestSampleRSAKeysAreRandom(t *testing.T) {
+	p := serverProfile(t, `"keys": ["RSA-2048"]`)
+	first := must(p.Samples())
+	second := must(p.Samples())
+	expect.Equal(t, "whether two samples have the same key", first[0].SPKI == second[0].SPKI, false)
 }

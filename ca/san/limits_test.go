@@ -46,12 +46,14 @@ func TestNamesAreAcceptedAtTheEndsOfTheirAlphabet(t *testing.T) {
 		{san.DNS, "azAZ09.example", "a`.example"},
 		{san.DNS, "ab-c.example", "ab--c.example"},
 		{san.Email, "azAZ09@corp.example", "a:@corp.example"},
+		{san.Email, "a!~b@corp.example", "a\"b@corp.example"},
 		{san.Email, "a@corp.example", "@corp.example"},
 		{san.Email, "a.b@corp.example", ".ab@corp.example"},
 		{san.Email, "a.b@corp.example", "ab.@corp.example"},
 		{san.URI, "https://corp.example/~a", "https://corp.example/\x7fa"},
 		{san.URI, "https://corp.example/a", "https://corp.example/ a"},
 		{san.URI, "https://corp.example/?q=%20", "https://corp.example/?q=%ZZ"},
+		{san.URI, "https://corp.example/?q=a", `https://corp.example/?q="`},
 		{san.URI, "urn:plant:~a", "urn:plant:\x7fa"},
 		{san.URI, "urn:plant:!a", "urn:plant: a"},
 	} {
@@ -63,7 +65,9 @@ func TestNamesAreAcceptedAtTheEndsOfTheirAlphabet(t *testing.T) {
 }
 
 func TestANumberIsAnAddressFromTheFirstOctetOn(t *testing.T) {
-	for text, want := range map[string]string{"16777215": "", "16777216": "1.0.0.0", "1.2.3.4": "1.2.3.4", "1.2.3.4.5": ""} {
+	for text, want := range map[string]string{
+		"16777215": "", "16777216": "1.0.0.0", "1.2.3.4": "1.2.3.4", "1.2.3.0x4": "1.2.3.4", "1.2.3.4.5": "",
+	} {
 		address, _ := san.AddressIn(text)
 		expect.Equal(t, "AddressIn of "+text, address.Value, want)
 	}
