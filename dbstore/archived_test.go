@@ -207,6 +207,14 @@ func TestArchivedHistoryIsReadLikeTheDatabase(t *testing.T) {
 		expect.Equal(t, "whether a certificate is archived", read(n.store.CA().Certificate(ctx, sampleHash, []byte{serial})).Archived, true)
 		expect.Equal(t, "its evidence", string(read(n.store.CA().Evidence(ctx, sampleHash, []byte{serial}))), sampleEvidence)
 	}
+	var entries []uint64
+	n.must(n.store.Leaves(ctx, 1, 3, func(index uint64, _ []byte) error {
+		entries = append(entries, index)
+		return nil
+	}))
+	expect.Equal(t, "the entries from 1 to below 3", entries, []uint64{1, 2})
+	expect.Equal(t, "the segments of which something has yet to leave", len(read(n.store.History().Unfinished(ctx))), 0)
+
 	later := read(n.store.CA().CertificatesAfter(ctx, 2, 9))
 	expect.Equal(t, "the certificates after entry 2", indexesOf(later, func(c ca.StoredCertificate) uint64 { return c.Done }), []uint64{4})
 

@@ -117,7 +117,7 @@ func TestConnectionToPostgresIsUsedOnlyAfterAllItsChecks(t *testing.T) {
 	}
 
 	statements.Stop()
-	expect.ErrorIs(t, "a transaction without a fault", n.update(nothing), nil)
+	expect.ErrorIs(t, "a statement that an earlier connection has prepared", n.update(insert), nil)
 }
 
 func TestUnreadableVersionsStopAMigration(t *testing.T) {
