@@ -189,3 +189,18 @@ func TestRowsThatCannotBeJournaledAreRefused(t *testing.T) {
 	})
 	expect.ErrorIs(t, "Rehearse", err, errStorage)
 }
+
+func TestRecordWithMalformedRowsIsNotJournaled(t *testing.T) {
+	s := newMemoryStorage(1)
+	path := writeFile(t, "")
+	journal := must(audit.OpenJournal(path))
+	defer journal.Close()
+	decisions := must(audit.OpenDecisions(journal, s, s))
+	defer decisions.Close()
+
+	malformed := func(*audit.Leaf, []audit.RowChange) ([]byte, error) { return []byte("{"), nil }
+	n := journaledNode{memoryNode: s.openNode(t, audit.Options{Journal: journal, Decisions: decisions, DecisionRows: malformed})}
+
+	expect.Error(t, "the decision", n.decide(), "encoding a line of the decision journal")
+	expect.Equal(t, "the size of the audit log", s.head.Size, 1)
+}

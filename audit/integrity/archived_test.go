@@ -261,3 +261,13 @@ func TestReadOfACopyEndsAtTheFirstError(t *testing.T) {
 	copied.contents.Leaves[1] = nil
 	expect.Error(t, "StoredLeaves of a malformed entry", copied.StoredLeaves(t.Context(), 1, 2, refuse), "invalid leaf")
 }
+
+func TestCopyWhoseSummaryCannotBeEncodedDoesNotPass(t *testing.T) {
+	l := newLog(t)
+	l.begin()
+	l.now = time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC)
+	c := l.fillSegment()
+	record := archive.Record{To: c.To(), Summary: must(Summarize(c))}
+
+	expect.Error(t, "CheckCopy", CheckCopy(t.Context(), l, l.head.Size, record, c), "encoding the summary")
+}
