@@ -13,6 +13,7 @@ import (
 	"chancery/test/kit/await"
 	"chancery/test/kit/catest"
 	"chancery/test/kit/expect"
+	"chancery/test/kit/inject"
 )
 
 // The test is not parallel, because it changes the number of processors: a round issues one CRL on each.
@@ -147,4 +148,44 @@ func testCRLAtTheFloorOfAStartIsReplaced(t *testing.T, h *fixture) {
 
 		expect.Equal(t, fmt.Sprint("whether a CRL with a number ", above, " above the floor is replaced"), stored() != before, above == 0)
 	}
+}
+
+// manyDue is a database in which 100 shards of an issuer are always due, and no CRL can be read. It notes the first shard that is read.
+type manyDue struct {
+	ca.CRLRows
+	issuer [32]byte
+	first  chan uint64
+}
+
+func (m manyDue) DueCRLs(context.Context, time.Time) (due []ca.CRLRecord, err error) {
+	for shard := range uint64(100) {
+		due = append(due, ca.CRLRecord{Issuer: m.issuer, Shard: shard})
+	}
+	return due, nil
+}
+
+func (m manyDue) CRL(_ context.Context, key ca.CRLKey, _ bool) (*ca.CRLRecord, error) {
+	if key.Issuer == m.issuer {
+		select {
+		case m.first <- key.Shard:
+		default:
+		}
+	}
+	return nil, inject.ErrInjected
+}
+
+// Otherwise all nodes would begin with the same CRL, and collide.
+func TestRoundBeginsWithAnyOfTheDueCRLs(t *testing.T) {
+	h := home(t)
+	rows := manyDue{h.DB.CA(), h.spki(t, "issuing"), make(chan uint64, 1)}
+	a := h.nodeWith(t, func(cfg *ca.Config) { cfg.Storage.CRLs = rows })
+
+	const rounds = 60
+	for range rounds {
+		expect.ErrorIs(t, "FreshCRLs", a.Publisher.FreshCRLs(t.Context()), inject.ErrInjected)
+		if <-rows.first >= 50 {
+			return
+		}
+	}
+	t.Errorf("all %d rounds began in the first half of the shards, want a random order", rounds)
 }

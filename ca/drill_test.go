@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -136,4 +137,13 @@ func TestPace(t *testing.T) {
 			t.Errorf("%d at %g a second: %+v", c.certificates, c.rate, p)
 		}
 	}
+}
+
+func TestReportThatCannotBeEncodedIsNotKept(t *testing.T) {
+	h := home(t)
+	report := &firedrill.Report{Issuer: "issuing", Pace: firedrill.Pace{PerSecond: math.Inf(1)}}
+
+	h.Untouched(t, func() {
+		expect.Error(t, "KeepReport", errorOf(h.Authority.Drills.KeepReport(t.Context(), report, "")), "writing the report")
+	})
 }

@@ -182,3 +182,11 @@ func TestSampleRSAKeysAreRandom(t *testing.T) {
 	second := must(p.Samples())
 	expect.Equal(t, "whether two samples have the same key", first[0].SPKI == second[0].SPKI, false)
 }
+
+func TestProfileThatCannotBeEncodedGetsNoDigest(t *testing.T) {
+	spec := serverProfile(t, "").Spec
+	spec.Description = "\xff"
+
+	_, err := certprofile.New("server", spec)
+	expect.Error(t, "New", err, "encoding the profile")
+}

@@ -10,6 +10,7 @@ import (
 	"chancery/ca/oldca"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/inject/filefaults"
+	"chancery/test/kit/tier"
 )
 
 func writeRecords(t *testing.T, content string) (path string) {
@@ -78,6 +79,7 @@ func TestMalformedTableIsRefusedWholeAndByName(t *testing.T) {
 }
 
 func TestFileOfCertificatesIsLimitedTo256MiB(t *testing.T) {
+	tier.WithoutRace(t)
 	path := writeRecords(t, "")
 
 	for size, want := range map[int64]bool{256 << 20: false, 256<<20 + 1: true} {
