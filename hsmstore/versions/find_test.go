@@ -47,3 +47,8 @@ func TestFindUsesTheNewestVersionUnlessOneIsDisabled(t *testing.T) {
 	_, err = find(3)
 	expect.ErrorIs(t, "Find after its retirement", err, nil)
 }
+
+func TestScheduleWithAnUnknownMemberIsRefused(t *testing.T) {
+	_, err := versions.Read([]byte(`{"versions": 1, "colour": 1}`))
+	expect.Error(t, "Read", err, "colour")
+}

@@ -1,6 +1,7 @@
 package queue_test
 
 import (
+	"context"
 	"fmt"
 	"sync/atomic"
 	"testing"
@@ -62,4 +63,23 @@ func TestUnknownClassCountsAsBulk(t *testing.T) {
 		synctest.Wait()
 		expect.Equal(t, "the signatures after the first has ended", admitted.Load(), 2)
 	})
+}
+
+func TestCallerWhoGivesUpNeitherKeepsNorFreesASlot(t *testing.T) {
+	for _, released := range []int{0, 1} {
+		onSlowHSM(t, func(t *testing.T, h *slowHSM) {
+			h.join(queue.ClassAPI, 2)
+			ctx, cancel := context.WithCancel(t.Context())
+			go func() { expect.ErrorIs(t, "Acquire", h.Acquire(ctx, queue.ClassAPI), context.Canceled) }()
+			synctest.Wait()
+
+			// A slot that is released now can reach the caller before it has left the line.
+			cancel()
+			for range released {
+				h.Release(queue.ClassAPI)
+			}
+			synctest.Wait()
+			expect.Equal(t, "the free slots", int(h.join(queue.ClassAPI, 2).Load()), released)
+		})
+	}
 }

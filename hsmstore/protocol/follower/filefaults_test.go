@@ -64,3 +64,10 @@ func TestChangeOfTheUsersReportsEachFaultOfTheFileSystem(t *testing.T) {
 		return func() error { return s.changeUsers(change) }
 	})
 }
+
+func TestWatchReportsEachFaultOfTheFileSystem(t *testing.T) {
+	eachFault(t, "Resume", func(s *signer) func() error {
+		s.overwrite(overdueFile, "1")
+		return (&follower.Watch{Folder: s.folder}).Resume
+	})
+}

@@ -87,3 +87,16 @@ func TestOnlyAProgramOfTheSameBuildIsUsed(t *testing.T) {
 		}
 	}
 }
+
+func TestPipeOfAPINThatIsNotLentIsClosed(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
+	o := newOrder()
+	o.Keeper = &Child{}
+	before := openDescriptors(t)
+
+	_, _, err := Start(o)
+	expect.ErrorIs(t, "Start", err, protocol.ErrNoKeeper)
+	if now := openDescriptors(t); now > before {
+		t.Errorf("%d descriptors are open, want %d", now, before)
+	}
+}

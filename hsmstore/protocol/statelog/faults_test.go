@@ -234,3 +234,12 @@ func TestSigningLimitsKeepOnlyTheirCurrentFileOpen(t *testing.T) {
 	limits.Close()
 	expect.ErrorIs(t, "closing the current file", files[1].Close(), os.ErrClosed)
 }
+
+func TestApprovalWithTooFewVotesIsRefusedForThatReason(t *testing.T) {
+	officers := officertest.New(t)
+	m := approvalOf(t, officers, chainOf(officers))
+	m.SignedApproval.Votes = m.SignedApproval.Votes[:1]
+
+	_, _, cause := m.SignedApproval.Check(officers.Ledger, officers.UserList.Digest(), officers.Now)
+	expect.Error(t, "Accept", acceptOn(userListAccount(t), m, officers.Now), cause.Error())
+}
