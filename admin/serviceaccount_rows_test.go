@@ -173,7 +173,9 @@ func TestEntriesOfApprovedChangesOfAnAccountNameTheirGrant(t *testing.T) {
 
 func TestPlannedCredentialHasAnUnpredictableSecret(t *testing.T) {
 	digest := admin.TokenDigest(admin.PlanToken())
-	isSame := must(admin.CredentialOf(digest)).Secret == must(admin.CredentialOf(digest)).Secret
+	first := must(admin.CredentialOf(digest))
+	second := must(admin.CredentialOf(digest))
+	isSame := first.Secret == second.Secret
 	expect.Equal(t, "whether two credentials have the same secret", isSame, false)
 }
 

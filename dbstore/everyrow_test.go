@@ -310,7 +310,8 @@ func writeSampleCertificates(n *protectedNode) {
 	n.commit(ca.ReleaseSerial{Issuer: sampleHash, Serial: []byte{5}})
 
 	orphan := read(n.ledger.Begin(ctx, anIntent, ca.ReserveSerial{Issuer: sampleHash, Serial: []byte{6}, NotAfter: sampleEnd}))
-	read(n.ledger.Orphan(ctx, orphan, "", nil, record.Orphaned{Intent: orphan.Index, Issuer: sampleHash, Serial: []byte{6}, At: sampleTime}))
+	orphaned := record.Orphaned{Intent: orphan.Index, Issuer: sampleHash, Serial: []byte{6}, At: sampleTime}
+	read(n.ledger.Orphan(ctx, orphan, "", nil, orphaned))
 	n.commit(ca.LoseSerial{Issuer: sampleHash, Serial: []byte{7}, At: sampleTime, NotAfter: sampleEnd})
 
 	var unrevoked []byte

@@ -136,7 +136,8 @@ func sampleArguments(n *protectedNode) []any {
 	today := activity.DayOf(sampleTime)
 
 	samples := []any{
-		ctx, true, false, 100, "", sampleName, n.name, audit.OpeningsAt(1), []string{"02"}, []string{sampleName}, quorum.ProposalID(sampleHash), sampleID, sampleHash, valid.SPKI,
+		ctx, true, false, 100, "", sampleName, n.name, audit.OpeningsAt(1), []string{"02"}, []string{sampleName},
+		quorum.ProposalID(sampleHash), sampleID, sampleHash, valid.SPKI,
 		[]byte{2}, []byte{3}, []byte{4}, []byte{6}, uint64(0), valid.Done, size, int64(0), int64(math.MaxInt64),
 		sampleTime.Add(-2 * time.Hour), sampleTime, sampleTime.AddDate(0, 1, 0),
 

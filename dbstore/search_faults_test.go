@@ -67,14 +67,17 @@ func TestEachStepOfASearchReportsEachFailedStatement(t *testing.T) {
 
 	renewed := model[slices.IndexFunc(model, func(c *ca.Certificate) bool { return c.Renewed })]
 	sweep("Renewal", func() error { return errorOf(inventory.Renewal(ctx, renewed.Done)) })
-	sweep("AllCertificatesWithKeys", func() error { return errorOf(s.CA().AllCertificatesWithKeys(ctx, [][32]byte{{1}}, math.MinInt64, 9)) })
+	sweep("AllCertificatesWithKeys", func() error {
+		return errorOf(s.CA().AllCertificatesWithKeys(ctx, [][32]byte{{1}}, math.MinInt64, 9))
+	})
 }
 
 func TestDevicesAndRequestersAreFoundByTheirPrefix(t *testing.T) {
 	dbfaults.Enable()
 	l := newLineage(t)
 	for i, requester := range []string{"est:lan/invitation", "machine:web/a", "machine:webshop/b"} {
-		l.add(ca.InventoryRow{Chain: [16]byte{byte(i)}, Requester: requester, CN: "printer", NotAfter: benchNow, Due: benchNow.AddDate(0, 0, -1)})
+		due := benchNow.AddDate(0, 0, -1)
+		l.add(ca.InventoryRow{Chain: [16]byte{byte(i)}, Requester: requester, CN: "printer", NotAfter: benchNow, Due: due})
 	}
 	l.finds(certsearch.Term{Key: certsearch.ByAccount, Text: "machine:web/*"}, nil, 2)
 

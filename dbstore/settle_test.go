@@ -133,7 +133,8 @@ func TestDamageThatCannotBeExaminedIsNotOnlyInRows(t *testing.T) {
 func TestMalformedEntriesStopAnAdoptionAndARebuild(t *testing.T) {
 	n := newProtectedNode(t, nil)
 	read(n.ledger.Begin(t.Context(), audit.Intent{Op: audit.OpSeal}))
-	expect.Equal(t, "whether the index of uses is rebuilt", slices.Contains(read(n.store.RebuildDerived(t.Context(), nil)), "key_use"), false)
+	rebuilt := read(n.store.RebuildDerived(t.Context(), nil))
+	expect.Equal(t, "whether the index of uses is rebuilt", slices.Contains(rebuilt, "key_use"), false)
 
 	n.commit()
 	n.with.Secret = nodeSecret

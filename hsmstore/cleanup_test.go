@@ -111,7 +111,7 @@ func TestImportSessionIsFreeAgainAfterAFailedStart(t *testing.T) {
 
 	terms, err := s.Store.Imports.BeginImportByID(s.ctx, "m1")
 	expect.ErrorIs(t, "the second session", err, nil)
-	defer s.Store.Imports.CloseImport()
+	defer func() { expect.ErrorIs(t, "closing the import", s.Store.Imports.CloseImport(), nil) }()
 
 	for range 2 {
 		expect.ErrorIs(t, "CheckImport", s.Store.Imports.CheckImport(terms.Session, importSpec()), nil)

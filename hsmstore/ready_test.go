@@ -65,7 +65,7 @@ func TestNothingIsLackingForARequestThatIsWrong(t *testing.T) {
 	keys := s.Store.Lifecycle
 	terms, err := s.Store.Imports.BeginImportByID(s.ctx, "m1")
 	must(err)
-	defer s.Store.Imports.CloseImport()
+	defer func() { expect.ErrorIs(t, "closing the import", s.Store.Imports.CloseImport(), nil) }()
 	s.Always("read the recipients", storetest.Failing)
 	s.Always("m1: read the SO PIN", storetest.Failing)
 

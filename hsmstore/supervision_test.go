@@ -187,7 +187,7 @@ func TestHSMThatIsTakenOutInAHurryLogsItsRequests(t *testing.T) {
 		s.expectLog(warning)
 
 		s.stop()
-		await.Receive(t, "the end of the probes", probed)
+		expect.ErrorIs(t, "the probes", await.Receive(t, "the end of the probes", probed), nil)
 	}
 }
 

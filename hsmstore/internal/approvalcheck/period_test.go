@@ -15,7 +15,7 @@ func TestFollowedWithinEndsWithItsPeriod(t *testing.T) {
 
 		time.Sleep(time.Minute - 1)
 		expect.Equal(t, "FollowedWithin just before the end", s.FollowedWithin(time.Minute), true)
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		expect.Equal(t, "FollowedWithin at the end", s.FollowedWithin(time.Minute), false)
 	})
 }

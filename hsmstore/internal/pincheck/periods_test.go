@@ -27,7 +27,7 @@ func TestTokenIsAskedAgainAfterAMinute(t *testing.T) {
 
 			time.Sleep(time.Minute - 1)
 			expect.Equal(t, "due within a minute of "+name, c.due(l), false)
-			time.Sleep(1)
+			time.Sleep(time.Nanosecond)
 			expect.Equal(t, "due a minute after "+name, c.due(l), true)
 		}
 	})

@@ -198,7 +198,7 @@ func TestPartIsDroppedFromTheMomentThatItIsOldEnough(t *testing.T) {
 			dropped, err := s.dropPart(request)
 			check(t, err)
 			expect.Equal(t, "whether the part was dropped", dropped, want)
-			time.Sleep(1)
+			time.Sleep(time.Nanosecond)
 		}
 	})
 

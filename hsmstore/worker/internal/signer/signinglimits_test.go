@@ -127,7 +127,7 @@ func TestEarlierClockCountsForThirtySecondsAfterItWasSet(t *testing.T) {
 		_, begunBy := c.read()
 		expect.Equal(t, "whether the earlier clock counts shortly before", begunBy.Location() == before, true)
 
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		_, begunBy = c.read()
 		expect.Equal(t, "whether it counts at the limit", begunBy.Location() == before, false)
 	})

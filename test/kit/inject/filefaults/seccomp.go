@@ -69,8 +69,12 @@ func intercept(fails func() bool, run func()) error {
 func newFilter() ([]unix.SockFilter, error) {
 	const numberOffset, firstArgumentOffset = 0, 16 // in struct seccomp_data
 
-	load := func(offset uint32) unix.SockFilter { return unix.SockFilter{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: offset} }
-	finish := func(action uint32) unix.SockFilter { return unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: action} }
+	load := func(offset uint32) unix.SockFilter {
+		return unix.SockFilter{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: offset}
+	}
+	finish := func(action uint32) unix.SockFilter {
+		return unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: action}
+	}
 	finishIf := func(value, action uint32) []unix.SockFilter {
 		return []unix.SockFilter{{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: value, Jf: 1}, finish(action)}
 	}
