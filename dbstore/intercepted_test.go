@@ -92,8 +92,8 @@ func TestItemThatCannotBeUndoneFailsItsTransaction(t *testing.T) {
 func TestConnectionToPostgresIsUsedOnlyAfterAllItsChecks(t *testing.T) {
 	statements := dbfaults.Intercept(t)
 	n := newProtectedNode(t, nil)
-	if !n.store.Shared() { // SQLite never connects again
-		return
+	if !n.store.Shared() {
+		t.Skip("SQLite has no sessions")
 	}
 	insert := func(tx *dbstore.Tx) error {
 		return errorOf(tx.Exec("INSERT INTO rate_bucket (bucket, full_at) VALUES ('a', 0)"))
