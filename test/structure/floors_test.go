@@ -74,6 +74,7 @@ var only = []struct{ imported, by, why string }{
 	{"chancery/hsmstore/worker/attacktest", "", "it is for tests"},
 	{"chancery/hsmstore/worker/internal/tokentest", "", "it is for tests"},
 	{"chancery/hsmstore/internal/officertest", "", "it is for tests"},
+	{"chancery/hsmstore/internal/scripttest", "", "it is for tests"},
 	{"chancery/hsmstore/internal/storetest", "", "it is for tests"},
 	{"chancery/cmd/internal/cli/internal/clitest", "", "it is for tests"},
 	{"chancery/test", "", "it is for tests"},

@@ -143,7 +143,9 @@ func listen(listener int, fails func() bool) {
 
 	for {
 		polled := []unix.PollFd{{Fd: int32(listener), Events: unix.POLLIN}}
-		if _, err := unix.Poll(polled, -1); errors.Is(err, unix.EINTR) {
+
+		// With an endless wait, runs were seen to stall until the runtime's monitor woke up, after a minute.
+		if ready, err := unix.Poll(polled, 20); ready == 0 || errors.Is(err, unix.EINTR) {
 			continue
 		}
 		if polled[0].Revents&unix.POLLIN == 0 {
