@@ -43,6 +43,7 @@ type cluster struct {
 
 	hsms         atomic.Pointer[[]*hsm] // replaced as a whole, so signing takes no lock
 	queue        queue.Queue
+	resizeMu     sync.Mutex    // keeps an older count of the sessions from replacing a newer one
 	retired      atomic.Bool   // the officers retired this cluster
 	syncRequests chan struct{} // another node may have changed keys or HSMs
 
@@ -307,6 +308,9 @@ func (cl *cluster) background(do func(context.Context)) {
 // resizeQueue fits the number of signatures in progress to what the HSMs can do: twice their sessions, so that the next request is ready
 // when a signature completes.
 func (cl *cluster) resizeQueue() {
+	cl.resizeMu.Lock()
+	defer cl.resizeMu.Unlock()
+
 	var places, least int
 	for _, m := range cl.list() {
 		if m.live.Load() == nil {
