@@ -188,6 +188,7 @@ func TestEndOfAnActivationThatCannotBeRecordedIsReported(t *testing.T) {
 		s.Fail("entry member-deactivate event")
 
 		expect.Error(t, "Drain", s.Store.Membership.Drain(s.ctx, "vault", "a test", false), injected)
+		expect.Equal(t, "the state", s.status("vault").State, hsmstore.Out)
 	})
 
 	t.Run("when the server stops", func(t *testing.T) {

@@ -69,9 +69,9 @@ func (ms *Membership) Drain(ctx context.Context, name, reason string, force bool
 	if err := ms.cluster.recordStanding(ctx, m, StandingDrained, reason); err != nil {
 		return err
 	}
-	if err := ms.cluster.deactivate(ctx, m, "it is drained"); err != nil {
-		return err
-	}
+
+	// The HSM is drained by now, even if the end of its activation cannot be recorded.
+	unrecorded := ms.cluster.deactivate(ctx, m, "it is drained")
 
 	m.setState(Out, nil)
 	ms.cluster.resizeQueue()
@@ -80,7 +80,7 @@ func (ms *Membership) Drain(ctx context.Context, name, reason string, force bool
 	}
 
 	m.halt()
-	return nil
+	return unrecorded
 }
 
 // checkNotLast refuses to take out the only HSM that can sign with some key.
