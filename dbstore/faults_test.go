@@ -215,8 +215,8 @@ func TestAdoptionAndRepairReportEachFailedStatement(t *testing.T) {
 	n.with.Secret = nodeSecret
 	n.must(n.start())
 	n.eachFault("Adopt", func() error { return n.store.Adopt(ctx, n.ledger, "upgrade") }, "dbstore.(*Store).Scrub")
-	n.eachFault("Damaged", func() error { return errorOf(n.store.Damaged(ctx)) },
-		"scanning a row in inventory.", "scanning a row in acme.checkRows") // for these an unreadable row is damage
+	unreadableIsDamage := []string{"scanning a row in inventory.", "scanning a row in acme.checkRows", "scanning a row in sshcerts."}
+	n.eachFault("Damaged", func() error { return errorOf(n.store.Damaged(ctx)) }, unreadableIsDamage...)
 	n.eachFault("ProtectionBy", func() error { return errorOf(n.store.ProtectionBy(ctx, nodeSecret)) })
 	n.eachFault("RebuildDerived", func() error { return errorOf(n.store.RebuildDerived(ctx, nil)) }, followsLog)
 
