@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strconv"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -59,9 +60,21 @@ func intercept(fails func() bool, run func()) error {
 	select {
 	case listener := <-listeners:
 		go listen(listener, fails)
-		return <-finished
+		return awaitWithTimer(finished)
 	case err := <-finished:
 		return err
+	}
+}
+
+// awaitWithTimer keeps a timer pending. When the runtime stops the world, it can miss a thread that is entering a system call. That call
+// waits for the listener, which is stopped. Only the runtime's monitor ends this, and it sleeps until the next timer, or for a minute.
+func awaitWithTimer(finished <-chan error) error {
+	for {
+		select {
+		case err := <-finished:
+			return err
+		case <-time.After(10 * time.Millisecond):
+		}
 	}
 }
 
@@ -143,9 +156,7 @@ func listen(listener int, fails func() bool) {
 
 	for {
 		polled := []unix.PollFd{{Fd: int32(listener), Events: unix.POLLIN}}
-
-		// With an endless wait, runs were seen to stall until the runtime's monitor woke up, after a minute.
-		if ready, err := unix.Poll(polled, 20); ready == 0 || errors.Is(err, unix.EINTR) {
+		if _, err := unix.Poll(polled, -1); errors.Is(err, unix.EINTR) {
 			continue
 		}
 		if polled[0].Revents&unix.POLLIN == 0 {
