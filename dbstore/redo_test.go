@@ -97,6 +97,15 @@ func TestReplayGivesTheLiveDatabase(t *testing.T) {
 	expect.Equal(t, "the tables that differ", dbdiff.Tables(t, r.snapshot, live), nil)
 }
 
+func TestReplayGivesEveryKindOfRow(t *testing.T) {
+	r := newRecording(t)
+	writeSampleRows(r.protectedNode)
+
+	_, err := dbstore.Replay(t.Context(), r.snapshot, each(r.records()...))
+	r.must(err)
+	expect.Equal(t, "the tables that differ", dbdiff.Tables(t, r.snapshot, r.copy()), nil)
+}
+
 func TestReplayStopsAtWhatDoesNotContinueTheSnapshot(t *testing.T) {
 	r := newRecording(t)
 	r.must(r.createAccount("a"))
