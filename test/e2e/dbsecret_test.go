@@ -198,6 +198,10 @@ func TestP14AdoptionTakesAnOldCRL(t *testing.T) {
 	s.AwaitRevoked(issued.Serial)
 	s.Stop()
 
+	// The old rows do not know the date of the last CRL, and the next must not be of the same second.
+	stopped := time.Now().Unix()
+	await.Until(t, "the next second", func() bool { return time.Now().Unix() > stopped })
+
 	s.SQL("DELETE FROM crl; INSERT INTO crl SELECT * FROM dumped")
 	auditCommand(t, s, 0, "adopt", "--reason", "a dump")
 	s.Start()
