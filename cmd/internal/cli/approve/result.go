@@ -2,6 +2,7 @@ package approve
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"encoding/json/jsontext"
 	"io"
@@ -24,6 +25,9 @@ func PrintResult(out io.Writer, id, title string, result []byte) error {
 // maxResultValue is the length above which a value is not for reading, as a certificate in PEM is not.
 const maxResultValue = 200
 
+// resultLabels has the manual's words for the names in a result that differ from them.
+var resultLabels = map[string]string{"member": "HSM", "members": "HSMs", "roster": "digest of the users"}
+
 // resultRows returns the members of a result that are texts, numbers, or lists of texts, in their order.
 func resultRows(result []byte) (rows [][2]string) {
 	decoder := jsontext.NewDecoder(bytes.NewReader(result))
@@ -36,7 +40,7 @@ func resultRows(result []byte) (rows [][2]string) {
 		if err != nil {
 			break
 		}
-		name := strings.ReplaceAll(token.String(), "_", " ")
+		name := cmp.Or(resultLabels[token.String()], strings.ReplaceAll(token.String(), "_", " "))
 		value, err := decoder.ReadValue()
 		if err != nil {
 			break
