@@ -2,6 +2,8 @@ package catest
 
 import (
 	"context"
+	"errors"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -9,6 +11,7 @@ import (
 	"chancery/ca"
 	"chancery/dbstore/certificates"
 	"chancery/dbstore/tables"
+	"chancery/hsmstore"
 )
 
 // Faulty is the database with a fault: what Fail returns for a row change happens
@@ -46,7 +49,16 @@ func BreakOn[P audit.RowChange](t testing.TB, h *CA, err error) (repair func()) 
 		return nil
 	}
 	h.DB.Fail.Store(&fail)
-	repair = func() { h.DB.Fail.Store(nil) }
+
+	repair = sync.OnceFunc(func() {
+		h.DB.Fail.Store(nil)
+
+		// This error fails a whole batch, which may hold the closing entries of other operations. A server closes those intents in
+		// Store.Run, which this CA does not run.
+		if errors.Is(err, audit.ErrUnavailable) {
+			hsmstore.ForTest(h.HSM).Sweep(context.Background())
+		}
+	})
 	t.Cleanup(repair)
 	return repair
 }
