@@ -69,6 +69,7 @@ func (b *bench) eachFault(what string, operation func(context.Context) error, sp
 func errorOf[T any](_ T, err error) error { return err }
 
 func TestVerifiersReportEachFault(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	b := newFaultyBench(t)
 	open := func(name string) io.Reader {
@@ -90,7 +91,7 @@ func TestVerifiersReportEachFault(t *testing.T) {
 
 // The sweeper logs a failed read and tries again. It must neither overlook the failure nor take it for tampering.
 func TestSweeperLogsEachFault(t *testing.T) {
-	tier.WithoutRace(t)
+	tier.Long(t)
 	t.Parallel()
 	dbfaults.Enable()
 	b := newLedger(t)

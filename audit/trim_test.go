@@ -11,6 +11,7 @@ import (
 	"chancery/audit"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/inject/filefaults"
+	"chancery/test/kit/tier"
 )
 
 // journalLines returns lines of 128 bytes for the entries from..to-1, which have four digits.
@@ -59,6 +60,7 @@ func expectNoLeftover(t *testing.T, path string) {
 }
 
 func TestTrimmingTheJournalReportsEachFault(t *testing.T) {
+	tier.Long(t)
 	text := journalLines(1000, 1512)
 	path := writeFile(t, text)
 	var journal *audit.Journal
@@ -93,6 +95,7 @@ func TestTrimmingKeepsLinesThatArriveMeanwhile(t *testing.T) {
 }
 
 func TestTrimmingTheAnchorReportsEachFault(t *testing.T) {
+	tier.Long(t)
 	s := newMemoryStorage(1)
 	notes := func(from, to int) (text string) {
 		for size := from; size < to; size++ {

@@ -10,6 +10,7 @@ import (
 )
 
 func TestOrderFromBeforeTheProtectionReportsEachFailedStatement(t *testing.T) {
+	tier.Long(t)
 	n := newFaultyNode(t, nil)
 	ctx, room := t.Context(), n.acmeRoom()
 	room.now = room.now.AddDate(-1, 0, 0)

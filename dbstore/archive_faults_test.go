@@ -95,8 +95,7 @@ func (n *archivingNode) archiveAll(after time.Duration) {
 }
 
 func TestArchivingReportsEachFailedStatement(t *testing.T) {
-	tier.Slow(t)
-	tier.WithoutRace(t)
+	tier.Long(t)
 	t.Parallel()
 	ctx := t.Context()
 

@@ -20,6 +20,7 @@ import (
 	"chancery/test/kit/inject"
 	"chancery/test/kit/inject/dbfaults"
 	"chancery/test/kit/readydb"
+	"chancery/test/kit/tier"
 )
 
 const unreadableURL = "postgres://user:secret@[host/database"
@@ -74,6 +75,7 @@ func (faultyTx) Exec(context.Context, string, ...any) (pgconn.CommandTag, error)
 }
 
 func TestLoadingPostgresReportsEachFailure(t *testing.T) {
+	tier.Long(t)
 	target := ready(t)
 	if strings.HasPrefix(target, "sqlite:") {
 		t.Skip("one database suffices")

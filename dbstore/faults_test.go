@@ -201,8 +201,7 @@ func samplesFor(parameter reflect.Type, samples []any) (values []reflect.Value) 
 }
 
 func TestAdoptionAndRepairReportEachFailedStatement(t *testing.T) {
-	tier.Slow(t)
-	tier.WithoutRace(t)
+	tier.Long(t)
 	t.Parallel()
 	ctx := t.Context()
 	n := newFaultyNode(t, nil)
@@ -239,8 +238,7 @@ func TestAdoptionAndRepairReportEachFailedStatement(t *testing.T) {
 }
 
 func TestRepairOfTheLogsReportsEachFailedStatement(t *testing.T) {
-	tier.Slow(t)
-	tier.WithoutRace(t)
+	tier.Long(t)
 	t.Parallel()
 	dbfaults.Enable()
 	n := newProtectedNode(t, nodeSecret)
@@ -257,8 +255,7 @@ func TestRepairOfTheLogsReportsEachFailedStatement(t *testing.T) {
 }
 
 func TestOpeningReportsEachFailedStatement(t *testing.T) {
-	tier.Slow(t)
-	tier.WithoutRace(t)
+	tier.Long(t)
 	t.Parallel()
 	ctx := t.Context()
 	dbfaults.Enable()

@@ -172,7 +172,7 @@ func (s *suite) run(id string, flags ...string) (passed bool, output string, err
 
 	cmd := exec.Command("unshare", slices.Concat(namespaces, []string{"sh", "-c", sandbox, "sh", binary}, flags)...)
 	cmd.Dir = s.pkg
-	cmd.Env = append(os.Environ(), tier.Variable+"="+string(tier.Full), "TMPDIR="+scratch, tier.ClusterFolder+"="+scratch)
+	cmd.Env = append(os.Environ(), tier.Variable+"="+string(tier.Lengthy), "TMPDIR="+scratch, tier.ClusterFolder+"="+scratch)
 	cmd.Stdout = out
 	cmd.Stderr = out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}

@@ -3,7 +3,7 @@
 //   - quick, unless it says otherwise: it needs nothing but Go;
 //   - journey ([Journey]): a main path on SoftHSM, PostgreSQL, certbot, OpenSSL or Chromium, run by make test;
 //   - full ([Real], [Slow]): any other test on real components, run by the first lane; most end-to-end tests are left to the second;
-//   - long ([Long]): it takes minutes, for which the first lane has no room, so the second runs it;
+//   - long ([Long]): the first lane has no room for it, so the second runs it;
 //   - alone ([Alone]): it asserts a duration, so the second lane runs it last, with nothing beside it.
 //
 // A test that is met in an earlier tier skips itself with a message that names its own, and test/tiers runs it there.
@@ -86,7 +86,8 @@ func Journey(t testing.TB) {
 	enter(t, Journeys)
 }
 
-// Long is the first statement of a test that takes minutes. It runs without the race detector.
+// Long is the first statement of a test that takes minutes, or that opens a database again for each of hundreds of faults. It runs
+// without the race detector.
 func Long(t testing.TB) {
 	t.Helper()
 	enter(t, Lengthy)
