@@ -24,7 +24,7 @@ import (
 // A fire drill over 200 certificates reports which would renew automatically, who must reapply, and which rule refuses what;
 // it signs nothing.
 func TestDrill(t *testing.T) {
-	h := home(t)
+	h := &fixture{catest.New(t)} // a drill counts all certificates of its issuer
 	zone := strings.ToLower(rand.Text()) + ".lab.internal"
 	by := func(requester string, names ...string) *ca.Certificate {
 		t.Helper()
