@@ -24,10 +24,11 @@ const (
 	Restore      Job = "restore"      // the keys could be restored today
 	Access       Job = "access"       // programs can connect and authenticate
 	Server       Job = "server"       // audit log, database, HSMs, clock and disks are sound
+	Security     Job = "security"     // nothing is left that a security review would object to
 )
 
 // Jobs lists all jobs.
-var Jobs = []Job{Certificates, Revocation, Keys, Restore, Access, Server}
+var Jobs = []Job{Certificates, Revocation, Keys, Restore, Access, Server, Security}
 
 // Severity is the state of a job, or what a finding does to it.
 type Severity int

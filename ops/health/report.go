@@ -39,9 +39,10 @@ type Report struct {
 
 // State returns the worst severity of a job. What stops the node from signing breaks every job that needs a signature.
 func (r *Report) State(job healthcheck.Job) (worst healthcheck.Severity) {
+	needsSignature := job != healthcheck.Restore && job != healthcheck.Access && job != healthcheck.Security
 	for _, f := range r.Findings {
-		if f.Kind.Job == job ||
-			f.Part != "" && f.Kind.Job == healthcheck.Server && job != healthcheck.Restore && job != healthcheck.Access {
+		stopsSigning := f.Part != "" && f.Kind.Job == healthcheck.Server
+		if f.Kind.Job == job || stopsSigning && needsSignature {
 			worst = max(worst, f.Severity)
 		}
 	}

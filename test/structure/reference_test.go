@@ -102,7 +102,7 @@ func TestDocsGeneratedHealthChecks(t *testing.T) {
 
 	checks := healthChecks(t)
 	byName := events(t)
-	for _, area := range []string{"certificates", "revocation", "keys", "restore", "access", "server"} {
+	for _, area := range []string{"certificates", "revocation", "keys", "restore", "access", "server", "security"} {
 		page += "\n## Area: " + area + "\n"
 		for _, check := range checks {
 			if check.area != area {
