@@ -3,6 +3,7 @@ package ca
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"chancery/admin/policy"
 	"chancery/admin/signlimit"
@@ -115,7 +116,7 @@ func allowancesOf(set *policy.Set, p *certprofile.Profile) (all []signlimit.Allo
 		all = append(all, signlimit.Allowance{Certificates: p.BoundsOfRequests(), Approval: p.Approval})
 	}
 	if p.For(certprofile.ClusterKeys) {
-		all = append(all, signlimit.Allowance{Certificates: boundsOfOwnKeys(p)})
+		all = append(all, signlimit.Allowance{Certificates: boundsOfOwnKeys(p, organizationIn(set))})
 	}
 
 	for _, a := range all {
@@ -125,7 +126,7 @@ func allowancesOf(set *policy.Set, p *certprofile.Profile) (all []signlimit.Allo
 }
 
 // boundsOfOwnKeys follows [Authority.prepareKey].
-func boundsOfOwnKeys(p *certprofile.Profile) *signlimit.Certificates {
+func boundsOfOwnKeys(p *certprofile.Profile, organization Organization) *signlimit.Certificates {
 	c := p.Bounds()
 	c.OwnKeys = true
 
@@ -133,6 +134,11 @@ func boundsOfOwnKeys(p *certprofile.Profile) *signlimit.Certificates {
 	// address there for a name.
 	c.Subject.Deny = []string{signlimit.EmailAttribute + "=*"}
 	title := dn.Name{{Type: dn.CN, Value: signlimit.CommonNameOfKey(p.Purpose, "*")}}
+	if organization.Name != "" {
+		// A pattern ends with its star. The signer itself checks the rest.
+		pattern := strings.TrimSuffix(signlimit.CommonNameIn(organization.Name, "*"), ")")
+		title = append(title, dn.Attribute{Type: dn.CN, Value: pattern})
+	}
 	c.Subject.Permit = append(certprofile.SubjectRuleTexts(title), "*")
 	if p.Purpose == audit.PurposeCode {
 		c.Names.Permit = []string{"uri:*"}

@@ -341,12 +341,14 @@ func (a *Authority) prepareKey(ctx context.Context, issuer string, key OwnKey, p
 
 	// All versions of a rotated key have the same subject and address, because verifiers pin these.
 	owner := name
+	var organization Organization
 	if a.cfg.Policies != nil {
 		set, err := a.cfg.Policies.InForce(ctx)
 		if err != nil {
 			return nil, err
 		}
 		owner, _ = versions.Owner(set, name, key.Purpose(), key.Algorithm())
+		organization = organizationIn(set)
 	}
 
 	p := &Prepared{
@@ -369,7 +371,7 @@ func (a *Authority) prepareKey(ctx context.Context, issuer string, key OwnKey, p
 		return nil, err
 	}
 
-	subject, err := is.subjectOfKey(signlimit.CommonNameOfKey(prof.Purpose, owner))
+	subject, err := is.subjectOfKey(organization.CommonNameOfKey(is.cert.Subject.Organization, prof.Purpose, owner))
 	if err != nil {
 		return nil, err
 	}

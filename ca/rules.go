@@ -21,7 +21,7 @@ import (
 const (
 	ProfilePolicy = "profile" // a [certprofile.Spec]
 	IssuerPolicy  = "issuer"  // the [IssuerSettings] of the issuer of that name
-	ServerPolicy  = "server"  // the [ServerSettings] under the name "server", and the documents [NamesDocument] and [WitnessedDocument]
+	ServerPolicy  = "server"  // the [ServerSettings] under the name "server", and further documents such as [NamesDocument]
 )
 
 // ServerSettings are the settings of the whole CA.
@@ -39,8 +39,10 @@ func CheckServer(name string, text []byte) (err error) {
 		_, err = readNameLimits(text)
 	case WitnessedDocument:
 		_, err = readWitnessed(text)
+	case OrganizationDocument:
+		_, err = readOrganization(text)
 	default:
-		err = errors.New("the CA-wide settings must have the name server, names or witnessed")
+		err = errors.New("the CA-wide settings must have the name server, names, organization or witnessed")
 	}
 	return err
 }

@@ -124,6 +124,15 @@ func TestOwnKeysGetOnlyTheirUsageAndNames(t *testing.T) {
 	}
 	own := knownAs("nightly", logformat.PurposeCode)
 
+	// These certificates are self-signed, so the organization is the issuer's.
+	below := func(organization, commonName string) []byte {
+		return tbs(func(c *x509.Certificate) {
+			c.Subject = pkix.Name{Organization: []string{organization}, CommonName: commonName}
+			c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageCodeSigning}
+			c.DNSNames = nil
+		})
+	}
+
 	for _, c := range []struct {
 		name   string
 		tbs    []byte
@@ -143,6 +152,11 @@ func TestOwnKeysGetOnlyTheirUsageAndNames(t *testing.T) {
 		{"a second CN", tbs(twoCommonNames), own, "names of key"},
 		{"a key without a version number", nightly, knownAs("nightly.v", logformat.PurposeCode), "names of key"},
 		{"a key whose name is a number", nightly, knownAs("2", logformat.PurposeCode), "names of key"},
+		{"the issuer's organization", below("Lab (UK)", "Lab (UK) (nightly)"), own, ""},
+		{"that with another key", below("Lab", "Lab (release)"), own, "names of key"},
+		{"that with two keys", below("Lab", "Lab (release) (nightly)"), own, "names of key"},
+		{"another organization", below("Lab", "Bank (nightly)"), own, "names of key"},
+		{"only the key, below an organization", below("Lab", "nightly"), own, "names of key"},
 		{"a CN without the purpose", forCode("nightly"), own, "names of key"},
 		{"a URI of two keys", forCode("Code signing, key nightly", "https://ca/api/v1/keys/a#/api/v1/keys/nightly"), own, "names of key"},
 	} {

@@ -29,6 +29,8 @@ func (k OwnKey) isVersionOf(name string) bool {
 	return k.Name == name || isLater && isNumber
 }
 
+var oidOrganization = mustOID("2.5.4.10")
+
 // keyTitles say in the subject what a key is for.
 var keyTitles = map[logformat.Purpose]string{
 	logformat.PurposeCode:      "Code signing",
@@ -42,6 +44,9 @@ var keyTitles = map[logformat.Purpose]string{
 func CommonNameOfKey(purpose logformat.Purpose, key string) string {
 	return keyTitles[purpose] + ", key " + key
 }
+
+// CommonNameIn returns the CN that such a certificate may have instead. The organization must be the issuer's.
+func CommonNameIn(organization, key string) string { return organization + " (" + key + ")" }
 
 // PathOfKey returns how the URI in such a certificate ends, if the key signs code.
 func PathOfKey(key string) string { return "/api/v1/keys/" + url.PathEscape(key) }
@@ -75,9 +80,22 @@ func (c *certificate) namesOnly(key OwnKey) bool {
 		return false
 	}
 
-	owner, hasTitle := strings.CutPrefix(commonNames[0].value, CommonNameOfKey(key.Purpose, ""))
+	owner, isOfKey := c.keyNamedBy(commonNames[0].value, key.Purpose)
 	isForeign := func(n name) bool { return n.kind != kindURI || !isURIOfKey(n.value, owner) }
-	return hasTitle && key.isVersionOf(owner) && !slices.ContainsFunc(c.names, isForeign)
+	return isOfKey && key.isVersionOf(owner) && !slices.ContainsFunc(c.names, isForeign)
+}
+
+// keyNamedBy returns the key in a result of [CommonNameOfKey] or [CommonNameIn]. The server cannot choose the organization, because an
+// issuer's key signs under one name only.
+func (c *certificate) keyNamedBy(commonName string, purpose logformat.Purpose) (key string, found bool) {
+	issuer, _ := readName(c.rawIssuer) // a malformed name has no organization
+	for _, a := range issuer {
+		key = strings.TrimSuffix(strings.TrimPrefix(commonName, a.value+" ("), ")")
+		if a.id == oidOrganization && a.isText && commonName == CommonNameIn(a.value, key) {
+			return key, true
+		}
+	}
+	return strings.CutPrefix(commonName, CommonNameOfKey(purpose, ""))
 }
 
 // isURIOfKey reports whether a URI names one key and no other, so that a verifier which pins a prefix cannot be misled.

@@ -21,6 +21,7 @@ type certificate struct {
 	notBefore, notAfter time.Time
 	subject             []attribute
 
+	rawIssuer        cryptobyte.String
 	rawSubject, spki []byte
 	rawExtensions    cryptobyte.String // the contents of their list
 
@@ -110,11 +111,11 @@ func parseCertificate(tbs []byte) (*certificate, error) {
 
 	// The version, the serial, the algorithm and the issuer are the business of the key's purpose.
 	s, ok := only(tbs, tag.SEQUENCE)
-	if !ok || !skip(&s, explicit(0), tag.INTEGER, tag.SEQUENCE, tag.SEQUENCE) {
+	c := &certificate{}
+	if !ok || !skip(&s, explicit(0), tag.INTEGER, tag.SEQUENCE) || !s.ReadASN1Element(&c.rawIssuer, tag.SEQUENCE) {
 		return nil, malformed
 	}
 
-	c := &certificate{}
 	var validity, subject, spki cryptobyte.String
 	hasValidity := s.ReadASN1(&validity, tag.SEQUENCE) && readTime(&validity, &c.notBefore) && readTime(&validity, &c.notAfter)
 	if !hasValidity || !validity.Empty() {
@@ -133,17 +134,23 @@ func parseCertificate(tbs []byte) (*certificate, error) {
 	return c, c.readExtensions(extensions)
 }
 
-func (c *certificate) readSubject(der []byte) bool {
+func (c *certificate) readSubject(der []byte) (ok bool) {
+	c.rawSubject = der
+	c.subject, ok = readName(der)
+	return ok
+}
+
+// readName returns the attributes of a Name.
+func readName(der []byte) (attributes []attribute, ok bool) {
 	names, ok := only(der, tag.SEQUENCE)
 	if !ok {
-		return false
+		return nil, false
 	}
-	c.rawSubject = der
 
 	for !names.Empty() {
 		var set cryptobyte.String
 		if !names.ReadASN1(&set, tag.SET) {
-			return false
+			return nil, false
 		}
 
 		for !set.Empty() {
@@ -151,17 +158,17 @@ func (c *certificate) readSubject(der []byte) bool {
 			var a attribute
 			var kind tag.Tag
 			if !set.ReadASN1(&pair, tag.SEQUENCE) || !readOID(&pair, &a.id) || !pair.ReadAnyASN1(&value, &kind) || !pair.Empty() {
-				return false
+				return nil, false
 			}
 
 			// Programs in C would read a value only up to a zero byte.
 			a.value = string(value)
 			isString := kind == tag.UTF8String || kind == tag.PrintableString || kind == tag.IA5String
 			a.isText = isString && !strings.Contains(a.value, "\x00")
-			c.subject = append(c.subject, a)
+			attributes = append(attributes, a)
 		}
 	}
-	return true
+	return attributes, true
 }
 
 // The extensions of RFC 5280 §4.2, and the extension for the SID of an account ([MS-WCCE] §2.2.2.7.7.4).

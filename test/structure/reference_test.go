@@ -222,7 +222,7 @@ func TestDocsGeneratedPolicies(t *testing.T) {
 	}{
 		{"profile", []string{"ca/certprofile.Spec"}},
 		{"issuer", []string{"ca.IssuerSettings"}},
-		{"server", []string{"ca.ServerSettings", "ca.NameLimits", "ca.witnessedPolicy"}},
+		{"server", []string{"ca.ServerSettings", "ca.NameLimits", "ca.Organization", "ca.witnessedPolicy"}},
 		{"provisioner", []string{"acme.Provisioner"}},
 		{"enrolment", []string{"enrol/devices.Provisioner"}},
 		{"ssh", []string{"sshca.CA"}},

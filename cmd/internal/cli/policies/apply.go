@@ -45,9 +45,9 @@ func ApplyCommand() *cobra.Command {
 		Use: "apply -f DIR", Short: "Apply profiles, provisioners and other policies from files",
 		Long: "DIR holds one document per file, JSON or YAML: profiles/NAME.json, issuers/NAME.yaml, provisioners/NAME.yaml,\n" +
 			"signing/KEY.yaml, sealing/KEY.yaml, xks/NAME.yaml, logins/NAME.yaml, mounts/NAME.yaml, enrolments/NAME.yaml,\n" +
-			"ssh/NAME.yaml, server/server.yaml, server/names.yaml and server/witnessed.yaml. Differences from the policies in force\n" +
-			"are shown field by field. Without --plan, all changes go to the officers as one request. Run it again after approval to\n" +
-			"confirm that nothing is left to do.",
+			"ssh/NAME.yaml, and in server/ the files server.yaml, names.yaml, organization.yaml and witnessed.yaml. Differences from\n" +
+			"the policies in force are shown field by field. Without --plan, all changes go to the officers as one request. Run it\n" +
+			"again after approval to confirm that nothing is left to do.",
 		Example: "  chancery apply -f policies --plan\n  chancery apply -f policies --reason \"shorter lives\" --wait",
 		Args:    command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
