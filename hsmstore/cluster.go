@@ -60,10 +60,8 @@ type cluster struct {
 func (cl *cluster) enrolledHSMs(records []HSMRecord) ([]*hsm, error) {
 	var out []*hsm
 	for _, c := range cl.configured {
-		if records == nil && c.Role == RoleOffline {
-			cl.log.Warn("an offline HSM can be added only after the CA exists, because the officers hold its PIN: chancery hsm add",
-				"member", c.Name)
-		} else if records == nil {
+		// An offline HSM joins after entry 0, when there are officers to hold its PIN.
+		if records == nil && c.Role != RoleOffline {
 			out = append(out, cl.newHSM(c, Starting))
 		}
 	}

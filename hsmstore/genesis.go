@@ -29,6 +29,7 @@ type Bootstrap struct {
 	cluster     *cluster
 	coordinator *coordinator
 	lifecycle   *Lifecycle
+	membership  *Membership
 
 	restore *keybackup.Restore // set by Restore
 }
@@ -310,10 +311,10 @@ func (bs *Bootstrap) ResumeGenesis(ctx context.Context, grant *admin.Grant) erro
 		return err
 	}
 
-	// A probe key that is usable already was finished before the crash.
+	// A probe key that is usable already was finished before the crash. An offline HSM gets its key in [Bootstrap.ActivateOffline].
 	var probes []KeySpec
 	for _, m := range bs.cluster.list() {
-		if p := bs.keys.probeSpec(m.cfg.Name); !bs.ActDone(p.Act()) {
+		if p := bs.keys.probeSpec(m.cfg.Name); m.replicates() && !bs.ActDone(p.Act()) {
 			probes = append(probes, p)
 		}
 	}

@@ -100,6 +100,7 @@ func newStore(ctx context.Context, cfg Config) *Store {
 	}
 	s.Bootstrap = &Bootstrap{
 		ledger: s.ledger, log: s.log, keys: s.keys, cluster: s.cluster, coordinator: s.coordinator, lifecycle: s.Lifecycle,
+		membership: s.Membership,
 	}
 	return s
 }
