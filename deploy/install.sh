@@ -32,9 +32,9 @@ cat >"$pages/chancery-softhsm-token.1" <<'END'
 .SH NAME
 chancery-softhsm-token \- create a SoftHSM token for Chancery
 .SH SYNOPSIS
-sudo chancery-softhsm-token NAME
+sudo chancery-softhsm-token NAME [FOLDER]
 .SH DESCRIPTION
-Creates the token ca-NAME with two random PINs. The SO PIN goes to /root/NAME-so-pin. It overwrites no PIN.
+Creates the token ca-NAME with two random PINs. The SO PIN goes to NAME-so-pin in FOLDER, by default /root. It overwrites no PIN.
 .PP
 If /etc/chancery/chancery.yaml has hsm.signer, the token belongs to the user chancery-hsm, who takes the place of the user chancery in
 the group of the tokens, and the user PIN goes to /etc/chancery/pins/NAME-pin. Otherwise the token belongs to the user chancery, and the user

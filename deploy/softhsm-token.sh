@@ -8,7 +8,7 @@ fail() {
 	exit "$1"
 }
 
-[ $# = 1 ] || fail 2 "usage: chancery-softhsm-token NAME"
+[ $# = 1 ] || [ $# = 2 ] || fail 2 "usage: chancery-softhsm-token NAME [FOLDER-FOR-THE-SO-PIN]"
 name=$1
 case $name in
 "" | -* | *[!a-z0-9-]*) fail 2 "usage: chancery-softhsm-token NAME, which has only a-z, 0-9 and -" ;;
@@ -17,7 +17,9 @@ esac
 command -v softhsm2-util >/dev/null || fail 1 "softhsm2-util is missing; install SoftHSM"
 
 chancery=$(cd "$(dirname "$0")/../bin" && pwd)/chancery
-settings=$("$chancery" config show --config /etc/chancery/chancery.yaml) ||
+file=/etc/chancery/chancery.yaml
+[ -e $file ] || file=/etc/chancery/new/chancery.yaml # while chancery init runs
+settings=$("$chancery" config show --config $file) ||
 	fail 1 "the settings decide who gets the token; correct them first"
 if printf '%s\n' "$settings" | grep -q '^hsm\.signer  */'; then
 	owner=chancery-hsm
@@ -28,7 +30,7 @@ else
 fi
 
 # A token whose PIN is overwritten is lost with all its keys.
-so_pin=/root/$name-so-pin
+so_pin=${2:-/root}/$name-so-pin
 for file in "$pin" "$so_pin"; do
 	[ ! -e "$file" ] || fail 1 "$file exists, and a token may need it; choose another name"
 done

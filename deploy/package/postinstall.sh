@@ -1,6 +1,6 @@
 #!/bin/sh
-# Creates the users, folders and configuration file of the server and the signer. The first installation starts nothing, because
-# `chancery init` must create the CA first; an upgrade restarts the services that are running.
+# Creates the users and folders of the server and the signer. The first installation starts nothing, because `chancery init` writes
+# the configuration and creates the CA; an upgrade restarts the services that are running.
 # Installations without the package run this script as prepare.sh.
 set -e
 [ -z "${DPKG_ROOT:-}" ] || exit 0
@@ -27,11 +27,7 @@ done
 
 # The package does not own the configuration file, so an upgrade never asks about it and a removal never deletes it.
 rm -f /etc/chancery/.chancery.yaml.kept
-if [ -e /etc/chancery/chancery.yaml ]; then
-	chgrp chancery /etc/chancery/chancery.yaml
-else
-	install -m 0640 -o root -g chancery /usr/share/chancery/chancery.yaml /etc/chancery/chancery.yaml
-fi
+[ ! -e /etc/chancery/chancery.yaml ] || chgrp chancery /etc/chancery/chancery.yaml
 
 # The signer shares the server's group, for its socket and its journals. Its further group is for what the server must not see.
 getent group chancery-hsm >/dev/null || groupadd --system chancery-hsm

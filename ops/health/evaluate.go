@@ -22,6 +22,7 @@ func Evaluate(f *Facts) *Report {
 	backups := backupChecks{j}
 	access := accessChecks{j}
 	features := featureChecks{j}
+	security := securityChecks{j}
 
 	// Findings of one job and severity stay in this order.
 	for _, check := range []func(){
@@ -34,11 +35,12 @@ func Evaluate(f *Facts) *Report {
 		keys.quotas, keys.keys, features.addAllDeclared, keys.rotations,
 		backups.recoveryLosses, backups.restore, backups.archive,
 		access.https, access.credentials, access.policyMistakes, access.endpoints, access.renewals,
-		j.qualifySummaries, features.unusedFeatures, server.oneUser, server.signingLimits, server.protection,
+		j.qualifySummaries, security.secretsLeft, security.unusedFeatures, server.oneUser, server.signingLimits, server.protection,
 	} {
 		check()
 	}
 
+	security.summary()
 	j.report.linkCauses()
 	j.report.sort()
 	return j.report

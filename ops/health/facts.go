@@ -61,6 +61,7 @@ type Live struct {
 	ClockMismatch   string            // how the clock differs from the database server's clock; "": it does not
 	Off             Off
 	Signer          Signer
+	Exposure        Exposure
 }
 
 // OwnCertificate is the certificate with which the server answers.

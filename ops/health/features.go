@@ -2,11 +2,9 @@ package health
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
-	"chancery/api"
 	"chancery/audit"
 	"chancery/feature"
 	"chancery/feature/healthcheck"
@@ -191,17 +189,4 @@ func (e featureChecks) addAllDeclared() {
 	e.report.Findings = append(e.report.Findings, e.declared.Findings...)
 	e.report.Ends = append(e.report.Ends, e.declared.Ends...)
 	e.declared = healthcheck.Verdict{}
-}
-
-// unusedFeatures notes the features that could be turned off. Each answers strangers, and is code that a CA need not expose.
-func (e featureChecks) unusedFeatures() {
-	if len(e.Use.Unused) == 0 {
-		return
-	}
-
-	e.report.Notes = append(e.report.Notes, api.Note{
-		Check:  noteFeaturesUnused,
-		Text:   fmt.Sprintf("These features are enabled, but appear to be unused: %s", feature.Only(e.Use.Unused...)),
-		Remedy: fmt.Sprintf("To disable them, restart the server with the setting features: %s", feature.Only(e.Use.Used...)),
-	})
 }

@@ -121,6 +121,7 @@ func TestUse(t *testing.T) {
 
 func TestUnusedFeaturesAreOnlyANote(t *testing.T) {
 	f := sound(year)
+	f.Begun = f.Now.AddDate(0, -2, 0)
 	f.Use = health.Use{Used: []feature.Name{feature.ACME, feature.Signing}}
 	if notes := f.report().Status().Notes; notes != nil {
 		t.Errorf("with all features in use the notes are %+v, want none", notes)

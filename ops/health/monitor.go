@@ -23,6 +23,9 @@ type Sources interface {
 // Monitor makes the reports of one node. It is safe for concurrent use. However many ask, it reads the database once at a time, and nobody
 // waits long for a database that hangs.
 type Monitor struct {
+	// OnReport is called with each new report, also concurrently. It may be nil, and must be set before the first report.
+	OnReport func(*Report)
+
 	node    string
 	sources Sources
 
@@ -118,6 +121,10 @@ func (m *Monitor) report(ctx context.Context, recentEnough func(begun time.Time)
 	m.mu.Lock()
 	m.recent, m.took = r, time.Since(f.Now)
 	m.mu.Unlock()
+
+	if m.OnReport != nil {
+		m.OnReport(r)
+	}
 	return r
 }
 

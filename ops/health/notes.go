@@ -10,10 +10,10 @@ const (
 	// docs/operating/signer.md.
 	noteLimitsDiffer = "ceilings-differ"
 
-	// noteFeaturesUnused reports that features are on that show no sign of use, so you can turn them off with the setting `features`. A
-	// feature counts as used if it has a policy, a key other than the `document` key of a new CA, an ACME account or a signature. The
-	// feature `vault` also counts as used if there is a key that its API could serve. Using only built-in profiles, or verifying files,
-	// does not count. See docs/operating/install.md.
+	// noteFeaturesUnused reports that features are on that show no sign of use, so you can remove them from the setting `features`. It
+	// appears 30 days after the CA was created. A feature counts as used if it has a policy, a key that `chancery init` did not create,
+	// an ACME account or a signature. The feature `vault` also counts as used if there is a key that its API could serve. Using only
+	// built-in profiles, or verifying files, does not count. See docs/operating/install.md.
 	noteFeaturesUnused = "features-unused"
 
 	// noteDatabaseUnprotected reports that database rows are not authenticated yet, because a node lacks the database secret or has not

@@ -66,6 +66,7 @@ type Parts struct {
 	HTTPS        func() OwnCertificate
 	Archive      func() archiver.State
 	Protection   func() Protection
+	Exposure     func() Exposure
 	Witnesses    func() []witness.State
 	Needs        func() []successors.Need
 	Unfinished   func(context.Context) (map[string]string, error) // see [Stored.Unfinished]
@@ -123,6 +124,7 @@ func (p *Parts) Live(all bool) Live {
 	l.Needs = p.Needs()
 	l.Archive = p.Archive()
 	l.Protection = p.Protection()
+	l.Exposure = p.Exposure()
 	l.Witnesses = p.Witnesses()
 	l.Signer = readSigner(p.SignerFolder, p.Dev)
 	l.BrokenEndpoints = p.Endpoints.Broken()

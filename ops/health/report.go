@@ -87,17 +87,11 @@ func (r *Report) Shown() (out []healthcheck.Finding) {
 // Status returns the report as the API has it.
 func (r *Report) Status() api.Status {
 	out := api.Status{State: r.Worst().String(), Node: r.Node, At: r.At.UTC().Truncate(time.Second), Notes: r.Notes}
-	out.Findings, out.Ends = []api.Finding{}, []api.End{}
+	out.Findings = r.apiFindings()
+	out.Ends = []api.End{}
 
 	for _, job := range healthcheck.Jobs {
 		out.Jobs = append(out.Jobs, api.Job{Name: string(job), State: r.State(job).String(), Summary: r.Summary[job]})
-	}
-
-	for _, f := range r.Shown() {
-		out.Findings = append(out.Findings, api.Finding{
-			Job: string(f.Kind.Job), Check: f.Kind.Name, Severity: f.Severity.String(), Subject: f.Subject,
-			Text: f.Text.String(), Remedy: f.Remedy.String(), Cause: causeName(f), Affects: f.Affects, Ends: f.Ends.UTC(),
-		})
 	}
 
 	seen := map[healthcheck.EndKind]int{}
@@ -108,6 +102,17 @@ func (r *Report) Status() api.Status {
 		}
 	}
 
+	return out
+}
+
+func (r *Report) apiFindings() []api.Finding {
+	out := []api.Finding{}
+	for _, f := range r.Shown() {
+		out = append(out, api.Finding{
+			Job: string(f.Kind.Job), Check: f.Kind.Name, Severity: f.Severity.String(), Subject: f.Subject,
+			Text: f.Text.String(), Remedy: f.Remedy.String(), Cause: causeName(f), Affects: f.Affects, Ends: f.Ends.UTC(),
+		})
+	}
 	return out
 }
 

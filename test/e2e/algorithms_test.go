@@ -22,7 +22,7 @@ func TestAlgorithms(t *testing.T) {
 
 	line.Run(0, "cert", "revoke", "--search", "gone.corp", "--cause", "superseded")
 	tables := line.Run(0, "algorithms")
-	if !regexp.MustCompile(`issuing +mtls +P-256 +ECDSA-SHA256 +no +2 `).MatchString(tables) {
+	if !regexp.MustCompile(`issuing +mtls +P-256 +ECDSA-SHA384 +no +2 `).MatchString(tables) {
 		t.Errorf("want a row of two mtls certificates with P-256 in:\n%s", tables)
 	}
 

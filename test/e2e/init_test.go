@@ -27,10 +27,13 @@ type founded struct {
 
 func newFounded(t *testing.T) *founded {
 	p := &founded{OnDevices: site.NewOnDevices(t), tokens: map[string]string{}}
+	p.Domain = "example.lab"
 	for _, name := range []string{"alpha", "beta", "far"} {
 		p.tokens[name] = site.NewBackupToken(t, name)
 	}
-	program.Must(t, nil, p.Bin, "people", "new-key", "ada", "--out", p.path("ada.pem"))
+	for _, name := range []string{"ada", "carol"} {
+		program.Must(t, nil, p.Bin, "people", "new-key", name, "--out", p.path(name+".pem"))
+	}
 	program.Must(t, nil, p.Bin, "backup", "new-key", "--out", p.path("recovery.key"))
 	p.configure(p.tokens["far"], "backup:\n  encrypt_to: ["+p.path("recovery.key.pub")+"]\n  to: [{name: site, folder: "+t.TempDir()+"}]\n")
 	return p
@@ -46,8 +49,8 @@ func (p *founded) configure(backups, more string) {
 // safeInit are the flags that make a safe CA, besides those for the officers alice and bob.
 func (p *founded) safeInit() []string {
 	return []string{
-		"--officer", "ada=" + p.path("ada.pem.pub"), "--role", "ada=administrator", "--role", "ada=registration-officer",
-		"--designate", "far",
+		"--organization", "Example Lab", "--administrator", "ada=" + p.path("ada.pem.pub"),
+		"--officer", "carol=" + p.path("carol.pem.pub"), "--designate", "far",
 	}
 }
 
@@ -69,12 +72,24 @@ func (p *founded) serve() {
 	p.Write("chancery.yaml", soPINLine.ReplaceAllString(string(must1(os.ReadFile(p.Config))), ""))
 	p.S = p.Serve()
 	p.Write("root.pem", program.Must(p.T, nil, "curl", "-s", "http://"+p.HTTP+"/roots.pem"))
+
+	// The test kit calls the API with the token in this file. The CA has no admin token, so ada supplies one of her own.
+	if _, err := os.Stat(p.path("admin.token")); err != nil {
+		p.asAda(0, "service-account", "create", filepath.Base(p.Dir), "--out", p.path("admin.token"),
+			"--role", "administrator", "--role", "registration-officer")
+	}
 }
 
 // asAda runs a command against the server with the key of ada.
 func (p *founded) asAda(want int, args ...string) string {
 	p.T.Helper()
-	login := []string{"--server", p.S.URL(""), "--roots", p.path("root.pem"), "--officer", "ada", "--officer-key", p.path("ada.pem")}
+	return p.as("ada", want, args...)
+}
+
+// as runs a command against the server with a user's key.
+func (p *founded) as(user string, want int, args ...string) string {
+	p.T.Helper()
+	login := []string{"--server", p.S.URL(""), "--roots", p.path("root.pem"), "--officer", user, "--officer-key", p.path(user + ".pem")}
 	return p.local(want, slices.Concat(args, login)...)
 }
 
@@ -131,7 +146,10 @@ func TestInitBuildsTheSafeCA(whole *testing.T) {
 	var ledger []string
 	t.Step("init backs the keys up, and finds nothing lacking", func() {
 		out := p.Init(p.safeInit()...)
-		expect.Contains(t, "init", out, "Key root      P-384 on alpha, beta\n")
+		expect.Contains(t, "init", out, "Key root      P-384 on alpha, beta\n  Key issuing   P-384 on alpha, beta\n")
+		expect.Lacks(t, "init", out, "Admin token")
+		_, err := os.Stat(p.path("admin.token"))
+		expect.ErrorIs(t, "the admin token's file", err, os.ErrNotExist)
 		expect.Contains(t, "init", out, "Backup HSM    far, tested with 3 keys\n")
 		expect.Contains(t, "init", out, "First backup  site: ")
 		expect.Lacks(t, "init", out, "still lacks")
@@ -149,11 +167,23 @@ func TestInitBuildsTheSafeCA(whole *testing.T) {
 		expect.Equal(t, "the grants of officers", p.verify(), 0)
 	})
 
+	t.Step("the CA has the organization's name, and certifies only its names", func() {
+		expect.Contains(t, "ca list", p.asAda(0, "ca", "list"), "CN=Example Lab Root CA,O=Example Lab")
+		expect.Contains(t, "cert issue", p.asAda(1, "cert", "issue", "*.google.com", "--out", p.path("foreign")), "server/names")
+		p.asAda(0, "cert", "issue", "10.1.2.3", "--out", p.path("private"))
+
+		p.asAda(0, "service-account", "create", "build", "--role", "signer", "--out", p.path("build.token"))
+		with := []string{"--server", p.S.URL(""), "--roots", p.path("root.pem")}
+		p.local(0, slices.Concat([]string{"sign", p.Write("contract.txt", "text"), "--token-file", p.path("build.token")}, with)...)
+		subjects := program.Must(t, nil, "openssl", "pkcs7", "-inform", "DER", "-in", p.path("contract.txt.p7s"), "-print_certs", "-noout")
+		expect.Contains(t, "the signature's certificates", subjects, "Example Lab (document)")
+	})
+
 	t.Step("the officers change the roster that gave the roles", func() {
 		p.local(0, "people", "new-key", "eve", "--out", p.path("eve.pem"))
 		p.Act("people", "add", "eve", "--public-key", p.path("eve.pem.pub"), "--role", "auditor")
 		p.Says(0, "(version 2,", "people", "list")
-		p.Run(0, "hsm", "backup", "far", "--out", p.path("later"))
+		p.as("alice", 0, "hsm", "backup", "far", "--out", p.path("later"))
 		p.S.Stop()
 		expect.Equal(t, "the grants of officers", p.verify(), 1)
 	})
@@ -213,7 +243,7 @@ func restoreFounded(whole *testing.T, t testing.TB, old *founded, manifests stri
 	restore := append([]string{"recover", "from-manifest", "--manifest", oldest}, ledger...)
 	p.local(0, append(restore, "--request", p.path("restore.json"))...)
 	p.signFile(p.path("restore.json"))
-	p.local(0, append(restore, "--warrant", p.path("restore.json"), "--config", p.Config, "--admin-token", p.path("admin.token"))...)
+	p.local(0, append(restore, "--warrant", p.path("restore.json"), "--config", p.Config, "--admin-token", p.path("unused.token"))...)
 
 	p.serve()
 	p.asAda(0, "cert", "issue", "restored.example.lab", "--out", p.path("restored"))
@@ -245,6 +275,10 @@ func TestInitRefusesSlipsBeforeItCreatesAnything(t *testing.T) {
 		{far, "--role carol=administrator", 2, "with the NAME of an --officer"},
 		{far, "--role alice=admin", 2, `there is no role "admin"`},
 		{far, "--role alice=auditor", 2, "auditor"},
+		{far, "--domain co.uk", 2, "shared by many organizations"},
+		{far, "--domain any", 2, "cannot be listed with domains"},
+		{far, "--features ssh", 2, "already has features"},
+		{far, "--host ca.example.lab", 2, "for a machine without a configuration file"},
 		{far, "--designate near", 3, `hsm.backups has no "near"`},
 		{far, "--designate far --designate far", 2, "is given twice"},
 		{soPINLine.ReplaceAllString(far, ""), "--designate far", 3, "so_pin is missing"},
@@ -290,9 +324,78 @@ func TestInitContinuesAfterACrashInItsBackup(t *testing.T) {
 
 	expect.Contains(t, "init without the token", p.local(3, safe[:len(safe)-2]...), "continue with --designate far")
 	expect.Contains(t, "init with other roles", p.local(3, append(slices.Clip(safe), "--role", "bob=signer")...), "other officers, roles")
+	expect.Contains(t, "init with other names", p.local(3, append(slices.Clip(safe), "--domain", "other.lab")...), "other domains")
 	expect.Contains(t, "init", p.local(0, safe...), "Backup HSM    far, tested with 3 keys\n")
 
 	p.serve()
 	await.Until(t, "the status has no findings", func() bool { return len(p.findings()) == 0 })
-	p.VerifyAll()
+	expect.Lacks(t, "hsm check", p.as("alice", 0, "hsm", "check"), "not up")
+	expect.Contains(t, "doctor", p.local(0, "doctor", "--config", p.Config), "Security\n")
+	expect.Equal(t, "the grants of officers", p.verify(), 0)
+}
+
+// A configuration file without the setting features would turn all of them on.
+func TestInitGivesOnlyTheNamedFeatures(t *testing.T) {
+	tier.Real(t)
+	t.Parallel()
+	p := newFounded(t)
+	p.Write("chancery.yaml", featuresLine.ReplaceAllString(string(must1(os.ReadFile(p.Config))), ""))
+
+	p.Init(append(p.safeInit(), "--features", "Signing")...)
+	expect.Contains(t, "the configuration", string(must1(os.ReadFile(p.Config))), "\nfeatures: [signing]\n")
+}
+
+// One init, which is interrupted at each new step, leaves the root offline and every SO PIN but the backup HSM's with the officers.
+func TestInitHandsThePINsToTheOfficers(t *testing.T) {
+	tier.Real(t)
+	t.Parallel()
+	p := newFounded(t)
+
+	p.tokens["vault"] = regexp.MustCompile(`(?m)^ *pin: .*\n`).ReplaceAllString(site.NewBackupToken(t, "vault"),
+		"      pin: 'shares:'\n      role: offline\n")
+	var members string
+	for _, name := range []string{"alpha", "beta", "vault"} {
+		members += soPINLine.ReplaceAllString(p.tokens[name], "      so_pin: 'shares:'\n")
+		p.Write("safe/"+name+"-so-pin", "so-4711\n")
+	}
+	p.Write("safe/far-so-pin", "so-4711\n")
+	far := soPINLine.ReplaceAllString(p.tokens["far"], "      so_pin: file:"+p.path("supplied/far-so-pin")+"\n")
+	p.ConfigureHSMs(members + "  backups:\n" + far)
+
+	args := append(p.InitArguments(), p.safeInit()...)
+	expect.Contains(t, "init without the PINs", p.local(2, args...), "give --pins FOLDER")
+
+	args = append(args, "--pins", p.path("safe"))
+	for _, point := range []string{"genesis-offline-active:1", "genesis-backed-up:1", "genesis-split:2"} {
+		if out, code := program.Run(t, []string{"CHANCERY_FAILPOINT=" + point}, p.Bin, args...); code != -1 {
+			t.Fatalf("init with a crash at %s: exit code %d, want it killed\n%s", point, code, out)
+		}
+	}
+	out := p.local(0, args...)
+	expect.Contains(t, "init", out, "Key root      P-384 on vault\n")
+	expect.Contains(t, "init", out, "split among the officers for alpha, beta, vault\n")
+	expect.Lacks(t, "init", out, "a second HSM")
+
+	for _, name := range []string{"alpha", "vault"} {
+		conf := []string{"SOFTHSM2_CONF=" + tokenFolder.FindStringSubmatch(p.tokens[name])[1] + "/softhsm2.conf"}
+		said, _ := program.Run(t, conf, "pkcs11-tool", "--module", site.SoftHSMModule, "--token-label", name, "--login",
+			"--login-type", "so", "--so-pin", "so-4711", "--init-pin", "--new-pin", "1234")
+		expect.Contains(t, "a login with the old SO PIN of "+name, said, "CKR_PIN_INCORRECT")
+	}
+
+	p.S = p.Serve()
+	p.Write("root.pem", program.Must(t, nil, "curl", "-s", "http://"+p.HTTP+"/roots.pem"))
+	p.asAda(0, "cert", "issue", "www.example.lab", "--out", p.path("www"))
+	program.Must(t, nil, "curl", "-fs", "-o", p.path("root.crl"), "http://"+p.HTTP+"/crl/root.crl")
+	state := func() string { return p.asAda(0, "hsm", "show", "vault") }
+	expect.Contains(t, "the offline HSM", state(), "inactive")
+
+	p.as("carol", 5, "hsm", "activate", "vault", "--reason", "a test", "--no-wait")
+	for _, officer := range []string{"alice", "bob"} {
+		p.as(officer, 0, "hsm", "share", "vault")
+	}
+	await.Until(t, "the offline HSM is active", func() bool { return regexp.MustCompile(`\bup\b`).MatchString(state()) })
+
+	p.S.Stop()
+	expect.Equal(t, "the grants of officers", p.verify(), 0)
 }

@@ -46,7 +46,7 @@ func TestOwnKeys(t *testing.T) {
 	}
 	p.Says(1, "no key matches", "key", "find", "mine", "--hsm", "two")
 	p.Says(0, "RSA-2304-SHA384", "key", "show", "mine")
-	p.Says(0, "CN=Chancery Root CA", "key", "attributes", "root")
+	p.Says(0, "CN=localhost Root CA", "key", "attributes", "root")
 
 	// An export needs the officers and the SO PIN, whose line is added while the server runs.
 	openssl("genrsa -out @wrap.key 2048")

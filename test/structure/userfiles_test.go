@@ -22,6 +22,8 @@ var ownFiles = map[string]string{
 	"cmd/internal/cli/ceremony/rehearse_linux.go":  "a temporary folder",
 	"cmd/internal/cli/internal/clitest/clitest.go": "the folder of a test",
 	"cmd/internal/cli/local/movedatabase.go":       "the server's data folder",
+	"cmd/internal/install/finish.go":               "the records beside the secrets of a new CA",
+	"cmd/internal/install/prepare.go":              "the configuration and the secrets of a new CA, as root",
 	"cmd/internal/cli/local/prepare.go":            "the server's credentials, which it moves to the signer",
 	"cmd/internal/cli/local/requestfiles.go":       "nothing: it moves a signed request aside",
 	"cmd/internal/cli/local/sopins.go":             "the signer's folder for SO PINs",

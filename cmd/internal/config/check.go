@@ -178,7 +178,7 @@ func (c *Config) StateFolders() (folders []string) {
 	if path, isSQLite := strings.CutPrefix(c.Database, "sqlite:"); isSQLite && c.Database != defaultDatabase {
 		folders = append(folders, filepath.Dir(path))
 	}
-	if c.Ledger.Journal != defaultJournal {
+	if c.Ledger.Journal != DefaultJournal {
 		folders = append(folders, filepath.Dir(c.Ledger.Journal))
 	}
 	return folders

@@ -12,9 +12,11 @@ const (
 	defaultHTTP     = "0.0.0.0:80"
 	defaultNode     = "ca-1"
 	defaultDatabase = "sqlite:/var/lib/chancery/chancery.db"
-	defaultJournal  = "/var/lib/chancery-journal/intents"
 	defaultHTTPPort = 80 // RFC 8555 §8.3
 )
+
+// DefaultJournal is the default of ledger.journal.
+const DefaultJournal = "/var/lib/chancery-journal/intents"
 
 // fillDefaults sets each omitted setting to its default.
 func (c *Config) fillDefaults() {
@@ -28,7 +30,7 @@ func (c *Config) fillDefaults() {
 	text(&c.Listen.HTTP, defaultHTTP)
 	text(&c.NodeID, defaultNode)
 	text(&c.Database, defaultDatabase)
-	text(&c.Ledger.Journal, defaultJournal)
+	text(&c.Ledger.Journal, DefaultJournal)
 
 	if c.Ledger.Anchors == nil {
 		c.Ledger.Anchors = []string{"file:" + filepath.Join(filepath.Dir(c.Ledger.Journal), "checkpoints")}

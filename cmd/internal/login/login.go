@@ -320,24 +320,18 @@ func (a *attempt) getCredential(c *cobra.Command) (err error) {
 // readToken reads standard input. A terminal is asked for one line, which it does not show.
 func readToken(c *cobra.Command) (string, error) {
 	in := c.InOrStdin()
-	read := func() ([]byte, error) { return io.ReadAll(io.LimitReader(in, 1<<20)) }
 	if f, ok := in.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
-		fd := int(f.Fd())
-		state, err := term.GetState(fd)
+		text, err := cmdline.AskSecret(c, "Paste the API token")
 		if err != nil {
-			return "", err
+			return "", fmt.Errorf("reading the API token: %w", err)
 		}
-		defer func() { _ = term.Restore(fd, state) }() // also after Ctrl-C
-		defer plaintext.Printf(c.ErrOrStderr(), "\n")
-		plaintext.Printf(c.ErrOrStderr(), "Paste the API token: ")
-		read = func() ([]byte, error) { return term.ReadPassword(fd) }
+		return connection.ParseToken([]byte(text))
 	}
 
-	text, err := interrupt.Call(c.Context(), read)
+	text, err := interrupt.Call(c.Context(), func() ([]byte, error) { return io.ReadAll(io.LimitReader(in, 1<<20)) })
 	if err != nil {
 		return "", fmt.Errorf("reading the API token: %w", err)
 	}
-
 	return connection.ParseToken(text)
 }
 

@@ -3,8 +3,6 @@ package server
 import (
 	"cmp"
 	"context"
-	"crypto/x509/pkix"
-	"encoding/asn1"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -14,15 +12,12 @@ import (
 	"strings"
 
 	"chancery/admin"
-	"chancery/admin/policy"
 	"chancery/admin/quorum"
 	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/cmd/internal/config"
 	"chancery/dbstore/tables"
-	"chancery/feature"
-	"chancery/feature/request"
 	"chancery/hsmstore"
 	"chancery/internal/exit"
 	"chancery/internal/safefile"
@@ -32,143 +27,16 @@ import (
 // adminTokenSetting holds the SHA-256 of the admin token.
 const adminTokenSetting = "admin-token"
 
+// authorOfGenesis is the author of a CA's first policies.
+const authorOfGenesis = "init"
+
 // genesisSetting exists once genesis is finished: the keys and HSMs that it made may come and go afterwards.
 const genesisSetting = "genesis-done"
-
-// genesisPlan is what genesis makes: it appears in entry 0 as the list of acts, and a start after a crash continues where the audit log
-// ends. Members with their probe and checkpoint keys are added by the store.
-type genesisPlan struct {
-	keys       []hsmstore.KeySpec
-	issuers    []ca.IssuerSpec
-	recipients []hsmstore.HSMConfig
-}
-
-// Founding is what the operator chooses for a new CA.
-type Founding struct {
-	Algorithms     Algorithms
-	UserList       quorum.UserList
-	TokenHash      [32]byte // SHA-256 of the admin token
-	BackupTokens   []string // the entries of hsm.backups that are designated
-	Administrators []string // who are invited to create a passkey
-	SettingsFile   string   // goes into the first backup
-}
-
-func (s *storage) genesisPlan(f Founding) (*genesisPlan, error) {
-	recipients, err := s.planRecipients(f.BackupTokens)
-	if err != nil {
-		return nil, err
-	}
-	organization := "Chancery at " + s.cfg.Domain()
-	subject := func(cn string) pkix.Name { return pkix.Name{Organization: []string{organization}, CommonName: cn} }
-	p := &genesisPlan{
-		recipients: recipients,
-		issuers: []ca.IssuerSpec{
-			{
-				Name:    config.RootName,
-				Profile: "root",
-				KeyName: config.RootName,
-				Parent:  config.RootName,
-				Subject: subject("Chancery Root CA"),
-			},
-			{
-				Name:    config.IssuingName,
-				Profile: "issuing",
-				KeyName: config.IssuingName,
-				Parent:  config.RootName,
-				Subject: subject("Chancery Issuing CA"),
-			},
-		},
-	}
-
-	holders := s.genesisHolders()
-	root := "P-384"
-	if slices.ContainsFunc(holders, func(m hsmstore.HSMStatus) bool { return !m.Profile.Has(root) }) {
-		root = "P-256"
-	}
-
-	for i, alg := range []string{cmp.Or(f.Algorithms.Root, root), cmp.Or(f.Algorithms.Issuing, "P-256")} {
-		der, err := asn1.Marshal(p.issuers[i].Subject.ToRDNSequence())
-		if err != nil {
-			return nil, fmt.Errorf("encoding the name of issuer %s: %w", p.issuers[i].Name, err)
-		}
-		p.keys = append(p.keys, hsmstore.KeySpec{Name: p.issuers[i].KeyName, Purpose: audit.PurposeIssuer, Algorithm: alg, Subject: der})
-	}
-
-	p.keys = append(p.keys, hsmstore.KeySpec{Name: config.DocumentName, Purpose: audit.PurposeDocument, Algorithm: "P-256"})
-	for i := range p.keys {
-		if holders[0].Replication != hsmstore.ReplicateNative {
-			p.keys[i].SkipNative = true
-		} else if len(s.generalHSMs()) > 1 {
-			p.keys[i].HSMs = []string{holders[0].Name}
-		}
-	}
-
-	return p, nil
-}
-
-// stock returns what the first signing limits are derived from. A new CA has only the built-in policies.
-func (p *genesisPlan) stock() feature.Stock {
-	s := feature.NewStock(policy.NewSet())
-	for _, k := range p.keys {
-		s.Keys[k.Name] = request.Key{Name: k.Name, Purpose: k.Purpose, Algorithm: k.Algorithm}
-	}
-	for _, i := range p.issuers {
-		s.Issuers[i.Name] = ca.IssuerFacts{Name: i.Name, Key: i.KeyName, Top: i.Parent == i.Name}
-	}
-	return s
-}
-
-// generalHSMs returns the HSMs without a role, in the order of the configuration.
-func (s *storage) generalHSMs() []hsmstore.HSMStatus {
-	all := slices.DeleteFunc(s.hsm.HSMs(), func(m hsmstore.HSMStatus) bool { return m.Role != hsmstore.RoleAll })
-	place := func(m hsmstore.HSMStatus) int {
-		return slices.IndexFunc(s.cfg.HSM.Members, func(c config.HSMConfig) bool { return c.Name == m.Name })
-	}
-	slices.SortStableFunc(all, func(a, b hsmstore.HSMStatus) int { return place(a) - place(b) })
-	return all
-}
-
-// genesisHolders returns the HSMs that get the CA's keys: the first HSM, and all that it can copy them to.
-func (s *storage) genesisHolders() []hsmstore.HSMStatus {
-	all := s.generalHSMs()
-	if all[0].Replication == hsmstore.ReplicateNative {
-		return all[:1]
-	}
-	return slices.DeleteFunc(all, func(m hsmstore.HSMStatus) bool { return m.Replication == hsmstore.ReplicateNative })
-}
-
-// Algorithms are those of a new CA's keys. "": P-384 for the root, unless a device lacks it, and otherwise P-256.
-type Algorithms struct{ Root, Issuing string }
-
-// checkResumed refuses to finish a genesis with other keys than entry 0 lists.
-func (p *genesisPlan) checkResumed(leaf0 audit.Leaf) error {
-	list, _ := leaf0.Get(audit.TagActs)
-	begun, err := audit.ParseList(list)
-	for _, k := range p.keys {
-		for _, act := range begun {
-			if words := strings.Fields(string(act)); len(words) > 3 && words[0] == admin.GenerateKey && words[1] == k.Name &&
-				words[3] != k.Algorithm {
-				return exit.Errorf(exit.Config, "the audit log was started with %s for key %s; continue with --%s-algorithm %s",
-					words[3], k.Name, k.Name, words[3])
-			}
-		}
-	}
-
-	return err
-}
-
-func (s *storage) genesisActs(p *genesisPlan) []string {
-	list := s.hsm.Bootstrap.GenesisActs(p.keys...)
-	for _, i := range p.issuers {
-		list = append(list, requests.IssuerAct(i))
-	}
-	return list
-}
 
 // genesis makes, on an empty audit log, everything that the plan lists, and finishes what a crash interrupted. Afterwards every sensitive
 // operation needs the officers.
 func (s *storage) genesis(ctx context.Context, f Founding) (*openCA, error) {
-	p, err := s.genesisPlan(f)
+	p, err := s.genesisPlan(ctx, f)
 	if err != nil {
 		return nil, err
 	}
@@ -195,6 +63,10 @@ func (s *storage) genesis(ctx context.Context, f Founding) (*openCA, error) {
 		return nil, fmt.Errorf("storing the officers: %w", err)
 	}
 
+	if err := s.activateOfflineHSM(ctx, g, p); err != nil {
+		return nil, err
+	}
+
 	missing := slices.DeleteFunc(slices.Clone(p.keys), func(k hsmstore.KeySpec) bool { return s.hsm.Bootstrap.ActDone(k.Act()) })
 	if len(missing) > 0 {
 		if _, err := s.hsm.Lifecycle.GenerateKeys(ctx, g, missing...); err != nil {
@@ -202,21 +74,32 @@ func (s *storage) genesis(ctx context.Context, f Founding) (*openCA, error) {
 		}
 	}
 
-	// The backup comes first, because opening the CA ends the time in which ceremonies need no signed approval.
-	if err := s.hsm.Bootstrap.BackUp(ctx, g, p.recipients, p.keys); err != nil {
+	if err := s.hsm.Bootstrap.BackUp(ctx, g, p.recipients, p.onlineKeys()); err != nil {
 		return nil, fmt.Errorf("genesis: %w", err)
 	}
 
-	opened, err := s.openCA(ctx)
+	opened, err := s.buildCA(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if err := opened.makeFirstIssuers(ctx, g, p.issuers); err != nil {
 		return nil, err
 	}
+	if err := opened.policies.Activate(ctx, g, p.policies, authorOfGenesis); err != nil {
+		return nil, fmt.Errorf("genesis: %w", err)
+	}
 
 	// A server may not reach an offline HSM for years.
 	s.storeHSMModels(ctx)
+
+	if err := opened.handOverPINs(ctx, g, p); err != nil {
+		return nil, err
+	}
+
+	// This ends the time in which ceremonies need no signed approval.
+	if err := s.hsm.Bootstrap.SealGenesis(ctx); err != nil {
+		return nil, err
+	}
 
 	if err := s.enforceFirstSigningLimits(ctx, f.UserList); err != nil {
 		return nil, err
@@ -244,14 +127,14 @@ func (s *storage) beginGenesis(ctx context.Context, p *genesisPlan, userList quo
 		return nil, err
 	}
 
-	acts := slices.Concat(s.genesisActs(p), designations, signingLimits)
+	acts := slices.Concat(s.hsm.Bootstrap.GenesisActs(), p.acts(), designations, signingLimits)
 	g, err := admin.Genesis(s.ledger.Head(), acts)
 	if err != nil {
 		return nil, err
 	}
 
 	leaf := audit.Genesis{Random: [32]byte(random(32)), Dev: s.dev, Domain: s.cfg.Domain(), UserList: userList.Digest(), Acts: acts}
-	if err := s.hsm.Bootstrap.Genesis(ctx, g, leaf, p.keys...); err != nil {
+	if err := s.hsm.Bootstrap.Genesis(ctx, g, leaf, p.onlineKeys()...); err != nil {
 		return nil, fmt.Errorf("genesis: %w", err)
 	}
 	return g, nil

@@ -30,7 +30,7 @@ func (s *servingCA) newHealth() healthViews {
 		Disks: disksOf(s.cfg, s.on), BackupDir: s.cfg.ManifestDir(), UnwrittenBackup: &s.unwrittenBackup,
 		Sets: s.sets, WantsSets: !s.dev && !s.cfg.Backup.External, FirstBackup: s.shortcuts.firstBackup(),
 		HTTPS: s.own.state, Needs: s.successors.Needs, Clock: s.clock.doubts, Archive: s.archiver.State, Protection: s.protectionFacts,
-		Witnesses: s.witnesses.States, Unfinished: s.planner.Unfinished, LossesFile: s.cfg.LossesFile(),
+		Witnesses: s.witnesses.States, Unfinished: s.planner.Unfinished, LossesFile: s.cfg.LossesFile(), Exposure: s.exposure,
 		LoadSettings: func() error {
 			_, err := s.reload()
 			return err
@@ -42,7 +42,10 @@ func (s *servingCA) newHealth() healthViews {
 	if !s.dev { // a development machine often has no time service
 		parts.Synchronized = synchronized
 	}
-	return healthViews{Monitor: health.New(s.cfg.NodeID, parts), publicURL: s.cfg.PublicURL}
+
+	monitor := health.New(s.cfg.NodeID, parts)
+	monitor.OnReport = s.weaknessWriter()
+	return healthViews{Monitor: monitor, publicURL: s.cfg.PublicURL}
 }
 
 // disksOf returns the folders on this machine that grow.

@@ -59,12 +59,16 @@ type openCA struct {
 	otherKinds *otherKinds
 }
 
-// openCA builds the CA on a cluster whose genesis has generated its keys.
+// openCA builds the CA on a cluster whose genesis is over.
 func (s *storage) openCA(ctx context.Context) (*openCA, error) {
 	if err := s.hsm.Bootstrap.SealGenesis(ctx); err != nil {
 		return nil, err
 	}
+	return s.buildCA(ctx)
+}
 
+// buildCA builds the CA on a cluster whose genesis has generated its keys.
+func (s *storage) buildCA(ctx context.Context) (*openCA, error) {
 	opened := &openCA{storage: s, started: time.Now(), clock: newClockWatch(s.db, s.log)}
 	opened.tables = &tableWatch{db: s.db.Store, every: s.cfg.SweepInterval(), log: s.log}
 	steps := []func(context.Context) error{

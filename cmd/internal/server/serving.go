@@ -187,7 +187,7 @@ func (s *servingCA) loops() []feature.Loop {
 		s.runBackups,
 		s.sets.Run,
 		s.watchForRollback,
-		s.health.Run,
+		s.runHealth,
 		s.awaitLedger,
 	}
 	for _, f := range s.featuresOn() {

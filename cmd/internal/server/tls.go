@@ -236,7 +236,7 @@ func renewAt(c *x509.Certificate) time.Time {
 }
 
 // ownNames returns the names under which clients reach the server.
-func (s *openCA) ownNames() []san.Name {
+func (s *storage) ownNames() []san.Name {
 	hosts := []string{s.cfg.Host()}
 	for _, u := range s.cfg.EarlierURLs {
 		hosts = append(hosts, config.HostOfURL(u))

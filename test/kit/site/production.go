@@ -1,6 +1,7 @@
 package site
 
 import (
+	"cmp"
 	"crypto/rand"
 	"fmt"
 	"net"
@@ -32,6 +33,7 @@ type Production struct {
 	Resolver  string              // the DNS server that ACME asks; "": the system's
 	Env       []string            // of the server, besides ours
 	User      *syscall.Credential // of the server; nil: ours
+	Domain    string              // the names that init allows; "": any
 
 	ahead time.Duration // the offset of the clock of Bin
 }
@@ -48,6 +50,8 @@ func (p *Production) Write(name, text string) string {
 	return path
 }
 
+const allFeatures = "acme, signing, encryption, devices, ssh, vault"
+
 // ConfigureHSMs writes the configuration with these entries of hsm.members.
 func (p *Production) ConfigureHSMs(members string) {
 	_, port, _ := net.SplitHostPort(p.HTTPS)
@@ -61,7 +65,7 @@ func (p *Production) ConfigureHSMs(members string) {
 	if p.Resolver != "" {
 		text += "    resolvers: ['" + p.Resolver + "']\n"
 	}
-	p.Config = p.Write("chancery.yaml", text)
+	p.Config = p.Write("chancery.yaml", text+"features: ["+allFeatures+"]\n")
 }
 
 func (p *Production) Init(more ...string) string {
@@ -73,6 +77,7 @@ func (p *Production) Init(more ...string) string {
 func (p *Production) InitArguments() []string {
 	p.T.Helper()
 	args := []string{"init", "--config", p.Config, "--admin-token", filepath.Join(p.Dir, "admin.token")}
+	args = append(args, "--domain", cmp.Or(p.Domain, "any"))
 	for _, o := range []string{"alice", "bob"} {
 		key := filepath.Join(p.Dir, o+".pem")
 		if _, err := os.Stat(key); err != nil {

@@ -29,6 +29,10 @@ func (s *Site) Init(more ...string) {
 
 	chancery := cmp.Or(s.Program, program.Chancery)
 	args := []string{"init", "--config", s.configFile(), "--admin-token", filepath.Join(s.Dir, "admin.token")}
+	if s.Program == "" { // an earlier release has neither flag, and allows all
+		args = append(args, "--domain", "any", "--features", allFeatures)
+	}
+
 	program.Must(s.T, nil, "mkdir", "-p", filepath.Join(s.Dir, "officers"))
 	for _, name := range []string{"officer-1", "officer-2"} {
 		key := filepath.Join(s.Dir, "officers", name+".pem")

@@ -34,13 +34,14 @@ import (
 func doctorCommand() *cobra.Command {
 	var d doctorFlags
 	c := &cobra.Command{
-		Use: "doctor [--config FILE | --dir DIR]", Short: "Diagnose HSM problems, call by call",
+		Use: "doctor [--config FILE | --dir DIR]", Short: "Diagnose HSM problems call by call, and check this machine's security",
 		Example: "  chancery doctor\n  chancery doctor --hsm alpha --no-login",
 		Long: "Checks each configured HSM: its module file, slots, token, PIN, mechanisms, the\nenrolled keys and one signature. " +
 			"It works with or without a running server, and writes\nnothing. A PIN is tried once; " +
 			"if the token says that one more wrong PIN locks it, only with\n--force-login. Each failure comes with the PKCS#11 function, " +
 			"its return code in words, the likely\ncause and the next command. Run it as the server's user; with a signer, as root. " +
-			"It also checks the signer and the database.\n" +
+			"It also checks the signer and the database,\n" +
+			"and names what is weak about security, such as secrets that are left on the machine.\n" +
 			"The exit code is 6 if an HSM has a problem, 8 if the signer has one, and 1 if the database cannot be read.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return d.run(c) },
@@ -70,6 +71,8 @@ type diagnoses struct {
 	HSMs  []doctor.Diagnosis `json:"members"`
 	Steps []protocol.Step    `json:"steps"` // about what the server needs besides the HSMs
 
+	Security *security `json:"security,omitempty"` // nil without a production CA
+
 	hasCA bool
 }
 
@@ -88,6 +91,7 @@ func (d *doctorFlags) run(c *cobra.Command) error {
 		return err
 	}
 
+	leftovers := findLeftovers(cfg)
 	cfg.LeaveSignerAlone()
 	if err := cfg.BecomeServiceUser(config.UserPIN); err != nil {
 		return err
@@ -142,6 +146,10 @@ func (d *doctorFlags) run(c *cobra.Command) error {
 
 		out.OK = out.OK && diagnosis.OK
 		out.HSMs = append(out.HSMs, diagnosis)
+	}
+
+	if out.hasCA && !slices.ContainsFunc(cfg.HSM.Members, config.OfDev) {
+		out.Security = checkSecurity(c.Context(), cfg, leftovers)
 	}
 
 	p.End()
@@ -299,6 +307,9 @@ func printDiagnoses(w io.Writer, d diagnoses) {
 	// These steps come last, so that a failure is still on the screen.
 	plaintext.Printf(w, "Server\n")
 	printSteps(w, d.Steps)
+	if d.Security != nil {
+		d.Security.print(w)
+	}
 }
 
 func printSteps(w io.Writer, steps []protocol.Step) {

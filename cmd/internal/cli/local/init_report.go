@@ -3,10 +3,13 @@ package local
 import (
 	"encoding/hex"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"chancery/admin/quorum"
+	"chancery/ca/certprofile"
+	"chancery/ca/san"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/server"
 	"chancery/hsmstore"
@@ -19,38 +22,108 @@ type initResult struct {
 	RootSHA256     string            `json:"root_sha256"`
 	Root           string            `json:"root"` // PEM
 	Ledger         string            `json:"ledger"`
-	AdminTokenFile string            `json:"admin_token_file"`
+	Organization   string            `json:"organization"`
+	Names          []string          `json:"names,omitempty"` // the domains and networks; none: any name
+	Features       string            `json:"features"`
+	Keys           []firstKey        `json:"keys"`
+	BackupHSMs     []firstBackupHSM  `json:"backup_hsms,omitempty"`
+	SplitSOPINs    []string          `json:"split_so_pins,omitempty"` // by HSM
+	AdminTokenFile string            `json:"admin_token_file,omitempty"`
 	Backups        []string          `json:"backups,omitempty"`
 	PasskeyLinks   map[string]string `json:"passkey_links,omitempty"` // by administrator
+	Lacks          []string          `json:"lacks,omitempty"`
+	Secrets        string            `json:"secrets,omitempty"` // the folder to take off the machine
 }
 
-func (in *initCA) result(made server.Created) initResult {
+type firstKey struct {
+	Name      string   `json:"name"`
+	Algorithm string   `json:"algorithm"`
+	HSMs      []string `json:"hsms"`
+}
+
+type firstBackupHSM struct {
+	Name string `json:"name"`
+	Keys int    `json:"keys"` // how many it has been tested with
+}
+
+func (in *initCA) result(cfg *config.Config, f server.Founding, made server.Created) initResult {
+	features, _ := cfg.FeaturesOn() // the configuration has been checked
 	r := initResult{
-		RootSHA256: server.Fingerprint(made.Root), Root: string(certfile.PEM(made.Root)), Ledger: hex.EncodeToString(made.Ledger[:]),
-		AdminTokenFile: in.tokenFile, Backups: made.Backups, PasskeyLinks: map[string]string{},
+		RootSHA256:     server.Fingerprint(made.Root),
+		Root:           string(certfile.PEM(made.Root)),
+		Ledger:         hex.EncodeToString(made.Ledger[:]),
+		Organization:   f.Organization.Name,
+		Names:          domainsAmong(f.Names.Permit),
+		Features:       features.String(),
+		SplitSOPINs:    f.SplitSOPINs,
+		AdminTokenFile: in.tokenFile,
+		Backups:        made.Backups,
+		PasskeyLinks:   map[string]string{},
+		Lacks:          lacks(cfg, f.UserList, made),
+	}
+
+	for _, k := range slices.Backward(made.Keys) {
+		r.Keys = append(r.Keys, firstKey{Name: k.Name, Algorithm: k.Algorithm, HSMs: k.Members})
+	}
+	for _, recipient := range made.Recipients {
+		r.BackupHSMs = append(r.BackupHSMs, firstBackupHSM{Name: recipient.Name, Keys: recipient.Keys})
 	}
 	for i, link := range made.Links {
-		r.PasskeyLinks[in.administrators[i]] = link
+		r.PasskeyLinks[f.Administrators[i]] = link
 	}
 	return r
 }
 
-// report prints what the operator must keep of a new CA.
-func (in *initCA) report(cfg *config.Config, made server.Created) {
-	var parts strings.Builder
-	for _, k := range slices.Backward(made.Keys) {
-		plaintext.Printf(&parts, "  Key %-9s %s on %s\n", k.Name, k.Algorithm, strings.Join(k.Members, ", "))
+// domainsAmong returns the domains and networks from which rules were made.
+func domainsAmong(rules []certprofile.NameRule) (domains []string) {
+	for _, rule := range rules {
+		if rule.Kind == san.DNS || rule.Kind == san.IP {
+			domains = append(domains, rule.Value)
+		}
 	}
-	for _, r := range made.Recipients {
-		plaintext.Printf(&parts, "  Backup HSM    %s, tested with %d keys\n", r.Name, r.Keys)
-	}
-	for _, where := range made.Backups {
-		plaintext.Printf(&parts, "  First backup  %s\n", where)
+	return domains
+}
+
+// summary returns the lines that describe a new CA.
+func (r initResult) summary() string {
+	var text strings.Builder
+	line := func(label, format string, args ...any) {
+		plaintext.Printf(&text, "  %-13s %s\n", label, fmt.Sprintf(format, args...))
 	}
 
-	start := "run: chancery serve --config " + plaintext.ShellQuote(in.file)
-	if cfg.HSM.Signer != "" {
-		start = "start the services chancery-hsm and chancery."
+	names := strings.Join(r.Names, ", ")
+	if names == "" {
+		names = anyName
+	}
+
+	line("Organization", "%s", r.Organization)
+	line("Root SHA-256", "%s", r.RootSHA256)
+	line("Audit log ID", "%s", r.Ledger)
+	line("Names", "%s", names)
+	line("Features", "%s", r.Features)
+	if r.AdminTokenFile != "" {
+		line("Admin token", "%s", r.AdminTokenFile)
+	}
+	for _, k := range r.Keys {
+		line("Key "+k.Name, "%s on %s", k.Algorithm, strings.Join(k.HSMs, ", "))
+	}
+	if len(r.SplitSOPINs) > 0 {
+		line("SO PINs", "split among the officers for %s", strings.Join(r.SplitSOPINs, ", "))
+	}
+	for _, hsm := range r.BackupHSMs {
+		line("Backup HSM", "%s, tested with %d keys", hsm.Name, hsm.Keys)
+	}
+	for _, where := range r.Backups {
+		line("First backup", "%s", where)
+	}
+	return text.String()
+}
+
+// report prints what the operator must keep of a CA that was created from a configuration file.
+func (in *initCA) report(cfg *config.Config, r initResult) {
+	start := "start the services chancery-hsm and chancery."
+	if cfg.HSM.Signer == "" {
+		start = "run: chancery serve --config " + plaintext.ShellQuote(in.file)
 	}
 
 	if slices.ContainsFunc(slices.Concat(cfg.HSM.Members, cfg.HSM.Backups), func(m config.HSMConfig) bool { return m.SOPIN != "" }) {
@@ -59,21 +132,24 @@ func (in *initCA) report(cfg *config.Config, made server.Created) {
 		start = "Now " + start
 	}
 
-	plaintext.Printf(in.out,
-		"The CA has been created.\n\n  Root SHA-256  %s\n  Audit log ID  %x\n  Admin token   %s\n%s\n%s\n\n%s",
-		server.Fingerprint(made.Root), made.Ledger[:], in.tokenFile, plaintext.Verbatim(parts.String()), plaintext.Verbatim(start),
-		plaintext.Verbatim(certfile.PEM(made.Root)))
+	plaintext.Printf(in.out, "The CA has been created.\n\n%s\n%s\n\n%s",
+		plaintext.Verbatim(r.summary()), plaintext.Verbatim(start), plaintext.Verbatim(r.Root))
 
-	for i, link := range made.Links {
+	for _, name := range slices.Sorted(maps.Keys(r.PasskeyLinks)) {
 		plaintext.Printf(in.out, "\n%s can create passkeys with this link; it works once, within a day, while the server runs:\n\n  %s\n",
-			in.administrators[i], link)
+			name, r.PasskeyLinks[name])
 	}
 }
 
-// reportLacks says which losses a new CA would not survive, and what to do about each. It writes to standard error, because
-// scripts read the report.
-func (in *initCA) reportLacks(cfg *config.Config, userList quorum.UserList, made server.Created) {
-	var lacks []string
+// reportLacks writes to standard error, because scripts read the report.
+func (in *initCA) reportLacks(r initResult) {
+	if len(r.Lacks) > 0 {
+		plaintext.Printf(in.errs, "\nThis CA still lacks:\n  - %s\n", plaintext.Verbatim(strings.Join(r.Lacks, "\n  - ")))
+	}
+}
+
+// lacks says which losses a new CA would not survive, and what to do about each.
+func lacks(cfg *config.Config, userList quorum.UserList, made server.Created) (lacks []string) {
 	if onOneDevice(cfg, made.Keys) {
 		lacks = append(lacks, "a second HSM, so it stops when this one does: add one to hsm.members, then: chancery hsm add NAME")
 	}
@@ -93,25 +169,24 @@ func (in *initCA) reportLacks(cfg *config.Config, userList quorum.UserList, made
 	if len(cfg.Backup.To) == 0 && !cfg.Backup.External {
 		lacks = append(lacks, "daily backups of its database: see chancery backup --help")
 	}
-	if len(userList.Officers) == userList.Quorum {
+	if len(userList.ShareHolders()) == userList.Quorum {
 		lacks = append(lacks, "a spare officer, so one lost key blocks all approvals: chancery people add NAME --role crypto-officer")
 	}
-
-	if len(lacks) > 0 {
-		plaintext.Printf(in.errs, "\nThis CA still lacks:\n  - %s\n", plaintext.Verbatim(strings.Join(lacks, "\n  - ")))
-	}
+	return lacks
 }
 
 func isCopiedByChancery(m config.HSMConfig) bool {
 	return m.Replication != string(hsmstore.ReplicateNative)
 }
 
-// onOneDevice reports whether an issuer's key is on a single HSM. An HSM with native replication may be a vendor's cluster.
+// onOneDevice reports whether an issuer's key is on a single HSM. An HSM with native replication may be a vendor's cluster,
+// and the CA works without an offline HSM.
 func onOneDevice(cfg *config.Config, keys []hsmstore.KeyInfo) bool {
 	return slices.ContainsFunc(keys, func(k hsmstore.KeyInfo) bool {
-		isCluster := func(m config.HSMConfig) bool {
-			return slices.Contains(k.Members, m.Name) && !isCopiedByChancery(m)
+		isEnough := func(m config.HSMConfig) bool {
+			isOffline := m.Role == string(hsmstore.RoleOffline)
+			return slices.Contains(k.Members, m.Name) && (isOffline || !isCopiedByChancery(m))
 		}
-		return len(k.Members) == 1 && !slices.ContainsFunc(cfg.HSM.Members, isCluster)
+		return len(k.Members) == 1 && !slices.ContainsFunc(cfg.HSM.Members, isEnough)
 	})
 }

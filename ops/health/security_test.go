@@ -1,0 +1,45 @@
+package health_test
+
+import (
+	"testing"
+
+	"chancery/feature"
+	"chancery/feature/healthcheck"
+	"chancery/ops/health"
+	"chancery/test/kit/expect"
+)
+
+func TestSecretsOnTheMachineAreAWeakness(t *testing.T) {
+	f := sound(year)
+	expect.Equal(t, "the summary without secrets", f.report().Summary[healthcheck.Security], "no weakness was found")
+
+	f.Exposure.Secrets = "/var/lib/chancery-secrets"
+	r := f.report()
+	expect.Equal(t, "the state of security", r.State(healthcheck.Security), healthcheck.Warning)
+	expect.Equal(t, "the summary", r.Summary[healthcheck.Security], "weaknesses: 1")
+	expect.Contains(t, "the remedy", r.Weaknesses()[0].Remedy, "sudo mv /var/lib/chancery-secrets ")
+	expect.Equal(t, "what anonymous callers learn", len(r.Public()), 0)
+}
+
+func TestFeaturesThatNobodyChoseAreAWeakness(t *testing.T) {
+	f := sound(year)
+	f.Begun = f.Now
+	f.Use = health.Use{Used: []feature.Name{feature.ACME}, Unused: []feature.Name{feature.Vault}}
+
+	chosen := f.report().Status()
+	expect.Equal(t, "the findings and notes of a new CA that lists its features", len(chosen.Findings)+len(chosen.Notes), 0)
+
+	f.Exposure.UnlistedFile = "/etc/chancery/chancery.yaml"
+	found := f.report().Weaknesses()
+	expect.Equal(t, "the number of weaknesses", len(found), 1)
+	expect.Contains(t, "the remedy", found[0].Remedy, "sudo sed -i '$a features: [acme]' /etc/chancery/chancery.yaml")
+}
+
+func TestSoftHSMIsNamedButNoFinding(t *testing.T) {
+	f := sound(year)
+	f.HSMs[0].Model = "SoftHSM project SoftHSM v2 2.6"
+
+	r := f.report()
+	expect.Equal(t, "the state of security", r.State(healthcheck.Security), healthcheck.OK)
+	expect.Contains(t, "the summary", r.Summary[healthcheck.Security], "SoftHSM stores its keys in ordinary files")
+}
