@@ -156,7 +156,7 @@ func (r release) installsArchive(t *testing.T) {
 	c.refuses(script, "download/chancery_*_linux-*.tar.gz", changeAByte, "nothing was installed")
 	c.must(script)
 	expect.Contains(t, "the version", c.must("/usr/local/bin/chancery version"), r.version)
-	c.must("sudo /usr/local/sbin/chancery-softhsm-token alpha; sudo -u chancery test -r /etc/chancery/chancery.yaml")
+	c.must(stepsOf(t, installation)[1].Commands)
 
 	out, _ := c.Run("sh install.sh")
 	expect.Contains(t, "installing the package beside the archive", out, "first remove it")

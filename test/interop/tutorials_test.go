@@ -104,6 +104,9 @@ func checkInstalled(t *testing.T, m *machine.Machine) {
 	requests, _ := m.Run(`chancery approve list --state done --json | jq '.approvals | length'`)
 	expect.Equal(t, "the approved requests", requests, "0\n")
 
+	// The guide's last step has copied the officers' keys for the tutorials.
+	expect.Contains(t, "doctor", mustRun(t, m, "sudo chancery doctor"), "/home/admin/bob.pem /home/admin/carol.pem /mnt")
+
 	again, _ := m.Run("sudo chancery-softhsm-token alpha")
 	expect.Contains(t, "creating a token again", again, "alpha-pin exists, and a token may need it")
 }
@@ -116,7 +119,7 @@ var (
 
 // The installation has as many commands as it says, and none is several in one.
 func TestInstallationIsShort(t *testing.T) {
-	page := manual.Read(t, installation)
+	page, _, _ := strings.Cut(manual.Read(t, installation), "\n## Issue a certificate\n")
 
 	count := 0
 	for _, step := range manual.Steps(page) {
@@ -127,8 +130,8 @@ func TestInstallationIsShort(t *testing.T) {
 	}
 
 	expect.Contains(t, "the page", strings.Join(strings.Fields(page), " "), fmt.Sprintf("That takes %d commands", count))
-	if count > 20 {
-		t.Errorf("the installation has %d commands, want at most 20", count)
+	if count > 6 {
+		t.Errorf("the installation has %d commands, want at most 6", count)
 	}
 }
 

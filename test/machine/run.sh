@@ -85,11 +85,11 @@ check() { # what, command
 boot
 as_admin "sudo apt-get update -qq && sudo apt-get install -y -qq curl jq certbot dnsmasq-base" >/dev/null
 blocks sh >"$layer/blocks"
-if [ "$database" = postgres ]; then # before the CA is made, which is the fifth block
+if [ "$database" = postgres ]; then # before the CA is made, which is the second block
 	{
-		head -z -n 4 "$layer/blocks"
+		head -z -n 1 "$layer/blocks"
 		blocks "sh postgres"
-		tail -z -n +5 "$layer/blocks"
+		tail -z -n +2 "$layer/blocks" | sed 's/^sudo chancery init /&--database postgres /' -z
 	} >"$layer/with"
 	mv "$layer/with" "$layer/blocks"
 fi
