@@ -19,6 +19,7 @@ func TestEachRoleHasExactlyItsPermissions(t *testing.T) {
 	want := map[rbac.Role]string{
 		rbac.Administrator:       deciding + " ledger.erase officers.manage",
 		rbac.CryptoOfficer:       deciding + " backups.manage hsm.manage keys.manage",
+		rbac.KeyManager:          "backups.manage backups.read hsm.manage hsm.read keys.manage keys.read",
 		rbac.RegistrationOfficer: "certificates.enrol certificates.issue certificates.read certificates.revoke policies.read",
 		rbac.Enroller:            "certificates.enrol",
 		rbac.Signer:              "documents.sign",

@@ -52,6 +52,7 @@ type Role string
 const (
 	Administrator       Role = "administrator"        // users, service accounts, settings
 	CryptoOfficer       Role = "crypto-officer"       // keys and HSMs; votes
+	KeyManager          Role = "key-manager"          // keys and HSMs, without a vote
 	RegistrationOfficer Role = "registration-officer" // issues and revokes certificates
 	Enroller            Role = "enroller"             // gets certificates from the PKI mounts that name it
 	Signer              Role = "signer"               // signs documents and code
@@ -62,7 +63,7 @@ const (
 )
 
 // Roles lists all roles.
-var Roles = []Role{Administrator, CryptoOfficer, RegistrationOfficer, Enroller, Signer, Approver, Encrypter, Decrypter, Auditor}
+var Roles = []Role{Administrator, CryptoOfficer, KeyManager, RegistrationOfficer, Enroller, Signer, Approver, Encrypter, Decrypter, Auditor}
 
 // RoleWords lists all roles for users.
 func RoleWords() string {
@@ -94,12 +95,12 @@ var permissions = map[Permission]struct {
 	SignDocuments:         {byKey, []Role{Signer}},
 	EncryptData:           {byKey, []Role{Encrypter}},
 	DecryptData:           {byKey, []Role{Decrypter}},
-	ReadKeys:              {byKey, []Role{Administrator, CryptoOfficer, Auditor}},
-	ManageKeys:            {byKey, []Role{CryptoOfficer}},
-	ReadHSM:               {0, []Role{Administrator, CryptoOfficer, Auditor}},
-	ManageHSM:             {0, []Role{CryptoOfficer}},
-	ReadBackups:           {0, []Role{Administrator, CryptoOfficer, Auditor}},
-	ManageBackups:         {0, []Role{CryptoOfficer}},
+	ReadKeys:              {byKey, []Role{Administrator, CryptoOfficer, KeyManager, Auditor}},
+	ManageKeys:            {byKey, []Role{CryptoOfficer, KeyManager}},
+	ReadHSM:               {0, []Role{Administrator, CryptoOfficer, KeyManager, Auditor}},
+	ManageHSM:             {0, []Role{CryptoOfficer, KeyManager}},
+	ReadBackups:           {0, []Role{Administrator, CryptoOfficer, KeyManager, Auditor}},
+	ManageBackups:         {0, []Role{CryptoOfficer, KeyManager}},
 	ReadApprovals:         {0, []Role{Administrator, CryptoOfficer, Auditor}},
 	ReviewApprovals:       {0, []Role{Administrator, CryptoOfficer, Approver, Auditor}},
 	Propose:               {0, []Role{Administrator, CryptoOfficer}},

@@ -183,7 +183,7 @@ func TestInitBuildsTheSafeCA(whole *testing.T) {
 		p.local(0, "people", "new-key", "eve", "--out", p.path("eve.pem"))
 		p.Act("people", "add", "eve", "--public-key", p.path("eve.pem.pub"), "--role", "auditor")
 		p.Says(0, "(version 2,", "people", "list")
-		p.as("alice", 0, "hsm", "backup", "far", "--out", p.path("later"))
+		p.asAda(0, "hsm", "backup", "far", "--out", p.path("later"))
 		p.S.Stop()
 		expect.Equal(t, "the grants of officers", p.verify(), 1)
 	})
@@ -329,7 +329,7 @@ func TestInitContinuesAfterACrashInItsBackup(t *testing.T) {
 
 	p.serve()
 	await.Until(t, "the status has no findings", func() bool { return len(p.findings()) == 0 })
-	expect.Lacks(t, "hsm check", p.as("alice", 0, "hsm", "check"), "not up")
+	expect.Lacks(t, "hsm check", p.asAda(0, "hsm", "check"), "not up")
 	expect.Contains(t, "doctor", p.local(0, "doctor", "--config", p.Config), "Security\n")
 	expect.Equal(t, "the grants of officers", p.verify(), 0)
 }
@@ -390,7 +390,7 @@ func TestInitHandsThePINsToTheOfficers(t *testing.T) {
 	state := func() string { return p.asAda(0, "hsm", "show", "vault") }
 	expect.Contains(t, "the offline HSM", state(), "inactive")
 
-	p.as("carol", 5, "hsm", "activate", "vault", "--reason", "a test", "--no-wait")
+	p.asAda(5, "hsm", "activate", "vault", "--reason", "a test", "--no-wait")
 	for _, officer := range []string{"alice", "bob"} {
 		p.as(officer, 0, "hsm", "share", "vault")
 	}

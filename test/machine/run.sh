@@ -123,6 +123,7 @@ check "root checks the ledger as the service's user" "sudo chancery audit verify
 check "root examines the HSM as the service's user" "sudo chancery doctor --config /etc/chancery/chancery.yaml"
 check "nothing of it belongs to root" '! sudo find /var/lib/chancery /var/lib/chancery-journal /var/lib/chancery-hsm /var/backups/chancery /var/lib/softhsm/tokens -mindepth 1 -user root | grep .'
 if [ "$database" = postgres ]; then
+	as_admin "cp /mnt/chancery-secrets/recovery.key ."
 	blocks "sh backup" backup.md | type_in
 	as_admin "chancery cert issue lost.lab.internal --out late | sed -n 's/^serial *//p' >lost"
 	blocks "sh empty-database" recovery.md | type_in

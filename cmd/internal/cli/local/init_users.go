@@ -11,8 +11,8 @@ import (
 	"chancery/internal/exit"
 )
 
-// administratorRoles let an administrator run the CA, and issue certificates.
-var administratorRoles = []rbac.Assignment{{Role: rbac.Administrator}, {Role: rbac.RegistrationOfficer}}
+// administratorRoles let an administrator do all that running the CA takes, except vote.
+var administratorRoles = []rbac.Assignment{{Role: rbac.Administrator}, {Role: rbac.KeyManager}, {Role: rbac.RegistrationOfficer}}
 
 // userList reads the users' public keys, and gives them their roles. It also returns the administrators without a key.
 func (in *initCA) userList() (r quorum.UserList, invited []string, err error) {
