@@ -75,6 +75,9 @@ func (s *Server) newAccount(ctx context.Context, req *request) (*reply, error) {
 		return nil, err
 	}
 
+	if req.dir.Closed {
+		return nil, problem(http.StatusForbidden, Unauthorized, "%s", req.dir.closedMessage())
+	}
 	if err := s.admitNewAccount(ctx, req.dir.Offered()); err != nil {
 		return nil, err
 	}

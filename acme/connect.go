@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/base64"
-	"encoding/json/v2"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -55,8 +54,8 @@ func describeOffer(p connect.Parameters) officers.Description {
 	}
 
 	others := phrase.Of("The default ACME directory may also issue for these names, unless they are blocked there.")
-	if p.Default != nil {
-		others = phrase.Of("The default directory will refuse these names, including for renewals.")
+	if p.IsExclusive() {
+		others = phrase.Of("ACME directories that need no key will refuse these names, including for renewals.")
 	}
 	return officers.Reversible(title, registers, others)
 }
@@ -95,7 +94,8 @@ func (off *Office) planConnection(ctx context.Context, p *connect.Plan) error {
 		return connect.Refuse("domains", "names under localhost can be certified only in development mode")
 	}
 
-	provisioner := Provisioner{Profile: p.Profile, Names: Names{Permit: p.Domains}, ExternalAccount: true}
+	p.Exclusive = cmp.Or(p.Exclusive, new(true))
+	provisioner := Provisioner{Profile: p.Profile, Names: Names{Permit: p.Domains}, ExternalAccount: true, Exclusive: p.Exclusive}
 	if err := provisioner.Names.checkEntries(); err != nil {
 		return connect.Refuse("domains", "%v", err)
 	}
@@ -103,40 +103,10 @@ func (off *Office) planConnection(ctx context.Context, p *connect.Plan) error {
 		return connect.Refuse("domains", "%v", err)
 	}
 
-	if p.Exclusive {
-		if err := off.planExclusion(p); err != nil {
-			return err
-		}
-	}
-
 	if p.Profile != "" {
 		return p.CheckPolicy(ctx, "profile")
 	}
 	return p.CheckPolicy(ctx, "domains")
-}
-
-// planExclusion adds the domains to the list that the default provisioner denies. Its first policy takes over the limits of the
-// configuration file.
-func (off *Office) planExclusion(p *connect.Plan) error {
-	next := Provisioner{Names: off.cfg.Names}
-	if now, defined := p.InForce.Find(PolicyKind, DefaultProvisioner); defined {
-		next = Provisioner{}
-		if err := json.Unmarshal(now.JSON, &next, json.RejectUnknownMembers(true)); err != nil {
-			return connect.Refuse("exclusive", "%v", err)
-		}
-	}
-	next.Names.Deny = slices.Concat(next.Names.Deny, slices.DeleteFunc(slices.Clone(p.Domains), func(domain string) bool {
-		return slices.Contains(next.Names.Deny, domain)
-	}))
-
-	text, err := json.Marshal(next)
-	if err != nil {
-		return err
-	}
-	if p.Default, err = p.Server.Canonical(PolicyKind, DefaultProvisioner, text); err != nil {
-		return connect.Refuse("exclusive", "%v", err)
-	}
-	return nil
 }
 
 // giveAccountKey creates the external account key of a request that the officers have approved.

@@ -51,13 +51,16 @@ func (p *Provisioner) permits(a Account, n san.Name) bool {
 	if !ok && a.Group != "" {
 		return false
 	}
+	if p.Closed {
+		return false
+	}
 	if n.Kind == san.Device {
 		return p.permitsDevice(g, n.Value)
 	}
 	if p.Attestation != nil { // the provisioner certifies only devices
 		return false
 	}
-	return p.Names.permits(n) && g.Names.permits(n)
+	return p.Names.permits(n) && g.Names.permits(n) && p.reservedFor(n) == ""
 }
 
 // preapproved reports whether an account needs no challenge for a name.

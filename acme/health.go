@@ -59,6 +59,10 @@ func (h health) routesOf(ctx context.Context, setup *healthcheck.Setup, d policy
 		return []healthcheck.Route{{Policy: name, Err: err}}, nil
 	}
 
+	if p.Closed {
+		return nil, nil
+	}
+
 	// An operator who lists names in the configuration file has set the built-in provisioner up.
 	shipped := builtIn && len(h.names.Permit) == 0
 	if builtIn {

@@ -173,6 +173,9 @@ func parseValue(kind san.Kind, value string) (san.Name, *Problem) {
 
 // parseName reads one identifier of an order, and checks that the account may order it and could prove it.
 func (pr *prover) parseName(req *request, id Identifier, order []requestedIdentifier) (san.Name, *Problem) {
+	if req.dir.Closed {
+		return san.Name{}, rejected(req.dir.closedMessage())
+	}
 	if req.dir.Attestation != nil {
 		return parseDevice(req, id)
 	}
@@ -205,6 +208,9 @@ func (pr *prover) parseName(req *request, id Identifier, order []requestedIdenti
 	switch {
 	case p != nil:
 		return n, p
+	case req.dir.reservedFor(n) != "":
+		return n, rejected(fmt.Sprintf("%s is reserved for the directory /acme/%s/directory; ask an administrator for its external "+
+			"account key", n.Value, req.dir.reservedFor(n)))
 	case !req.dir.permits(req.account, n):
 		return n, rejected(fmt.Sprintf("the provisioner %s does not permit this name: %s", req.dir.name, n.Value))
 	case !granted && len(req.dir.challengesFor(n, false)) == 0:
@@ -214,6 +220,10 @@ func (pr *prover) parseName(req *request, id Identifier, order []requestedIdenti
 	}
 
 	return n, nil
+}
+
+func (d directory) closedMessage() string {
+	return fmt.Sprintf("the provisioner %s is closed; ask an administrator for another directory URL", d.name)
 }
 
 func (pr *prover) checkAddress(dir directory, n san.Name) *Problem {

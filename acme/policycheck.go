@@ -42,6 +42,7 @@ func policyKind() feature.PolicyKind {
 			{Path: "names.private_only", Control: feature.Flag},
 			{Path: "challenges", Control: feature.Ticks, Values: "http-01 dns-01 tls-alpn-01", AllIfNone: true},
 			{Path: "external_account_required", Control: feature.Flag},
+			{Path: "closed", Control: feature.Flag},
 			{Path: "limits.orders_per_hour", Control: feature.Number, Values: "10000"},
 			{Path: "limits.failures_per_hour", Control: feature.Number, Values: "1000"},
 		},
@@ -86,7 +87,7 @@ func (s *Server) warnOfPolicies(ctx context.Context, change *feature.Review, by 
 	}
 
 	return feature.Warnings{
-		Access:  r.admittedDevices(),
+		Access:  slices.Concat(r.admittedDevices(), r.releasedNames()),
 		Routes:  r.escapedConstraints(),
 		Stopped: slices.Concat(r.stoppedProvisioners(), r.droppedNames(), renewals),
 	}, nil
@@ -118,6 +119,9 @@ func (r review) checkProvisioners() error {
 		p, err := ReadProvisioner(c.Name, c.Document)
 		if err != nil {
 			return err
+		}
+		if p.Closed {
+			continue
 		}
 		if err := r.checkOrders(r.After, p); err != nil && !r.staysStopped(c.Name, p) && !r.onlyChangesIssuerOfBroken(c.Name, *p) {
 			return fmt.Errorf("provisioner %s could issue nothing: %w", c.Name, err)
@@ -191,8 +195,10 @@ func (s *Server) stoppedRenewals(ctx context.Context, r review, by admin.Princip
 	type versions struct{ old, next *Provisioner } // next is nil if it is removed
 	changed := map[string]versions{}
 	for _, name := range provisionerNames(r.Before) {
-		if old := r.provisioner(r.Before, name); old != nil && r.Changed(PolicyKind, name) {
-			changed[name] = versions{old, r.provisioner(r.After, name)}
+		old := r.provisioner(r.Before, name)
+		next := r.provisioner(r.After, name)
+		if old != nil && !reflect.DeepEqual(old, next) { // the change may be another provisioner's reservation
+			changed[name] = versions{old, next}
 		}
 	}
 	if len(changed) == 0 {
@@ -224,6 +230,23 @@ func (s *Server) stoppedRenewals(ctx context.Context, r review, by admin.Princip
 		}
 		return "", nil
 	})
+}
+
+// releasedNames warns of reserved names that open provisioners could issue again.
+func (r review) releasedNames() (warnings []phrase.Phrase) {
+	before, _ := reservationsOf(r.Before) // the health check reports a provisioner that cannot be read
+	after, _ := reservationsOf(r.After)
+
+	for _, old := range before {
+		released := slices.DeleteFunc(slices.Clone(old.Names), func(entry string) bool {
+			return slices.ContainsFunc(after, func(next Reservation) bool { return slices.Contains(next.Names, entry) })
+		})
+		if len(released) > 0 {
+			warnings = append(warnings, phrase.Of("no longer reserved for clients with an external account key of %s: %s",
+				old.Provisioner, feature.Abbreviate(released)))
+		}
+	}
+	return warnings
 }
 
 // droppedNames warns of a first policy of the default provisioner that lacks the limits of acme.names, which it replaces.
@@ -277,16 +300,17 @@ func (r review) admittedDevices() (warnings []phrase.Phrase) {
 
 // provisioner returns a provisioner as a set of policies defines it, or nil. The default one exists without a policy too.
 func (r review) provisioner(set *policy.Set, name string) *Provisioner {
+	reserved, _ := reservationsOf(set) // the health check reports a provisioner that cannot be read
 	d, defined := set.Find(PolicyKind, name)
 	if !defined && name == DefaultProvisioner {
-		return &Provisioner{Names: r.names}
+		return (&Provisioner{Names: r.names}).with(reserved)
 	}
 
 	p, err := ReadProvisioner(name, d.JSON)
 	if err != nil {
 		return nil
 	}
-	return p
+	return p.with(reserved)
 }
 
 // checkOrders returns why orders would fail under a set of policies, which have been checked one by one.

@@ -37,6 +37,13 @@ type Provisioner struct {
 	// ExternalAccount requires an external account key (EAB) from an administrator to create an account.
 	ExternalAccount bool `json:"external_account_required,omitzero"`
 
+	// Exclusive reserves the names in names.permit for clients with an external account key: every provisioner that requires no such
+	// key refuses them. chancery connect sets it to true. Write false to share the names on purpose.
+	Exclusive *bool `json:"exclusive,omitzero"`
+
+	// Closed refuses new accounts and all orders. Existing accounts can still revoke their certificates. The default is false.
+	Closed bool `json:"closed,omitzero"`
+
 	// Groups gives some accounts rules of their own, by group name. An account joins a group through its external account key. If you
 	// remove a group, its accounts get no certificates until you restore it.
 	Groups map[string]Group `json:"groups,omitzero"`
@@ -58,6 +65,8 @@ type Provisioner struct {
 
 	// Attestation makes this a provisioner for Apple devices or TPMs instead of hosts.
 	Attestation *Attestation `json:"attestation,omitzero"`
+
+	reserved []Reservation // see [Provisioner.with]
 }
 
 // resourceNames are the first path segments below a directory. No provisioner can have one of these names, because its URLs would collide
@@ -108,7 +117,7 @@ func ReadProvisioner(name string, text []byte) (*Provisioner, error) {
 		}
 	}
 
-	return p, errors.Join(p.Names.Check(), p.checkGroups(), p.Validation.Check(), p.checkAttestation())
+	return p, errors.Join(p.Names.Check(), p.checkGroups(), p.Validation.Check(), p.checkAttestation(), p.checkExclusive())
 }
 
 // profile returns the profile that an order has asked for, or the provisioner's default if that is "".
@@ -119,8 +128,25 @@ func (p *Provisioner) profile(asked string) string {
 	return p.Profile
 }
 
-// provisioner returns the active provisioner. The default one exists even if nobody has defined it.
+// provisioner returns the active provisioner, which refuses the names that others have reserved.
 func (ds *directories) provisioner(ctx context.Context, name string) (*Provisioner, error) {
+	p, err := ds.defined(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if ds.cfg.Reservations == nil {
+		return p, nil
+	}
+
+	reserved, err := ds.cfg.Reservations(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return p.with(reserved), nil
+}
+
+// defined returns a provisioner as its policy defines it. The default one exists even if nobody has defined it.
+func (ds *directories) defined(ctx context.Context, name string) (*Provisioner, error) {
 	var set *Provisioner
 	if ds.cfg.Provisioner != nil {
 		var err error

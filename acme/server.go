@@ -43,7 +43,9 @@ type Config struct {
 	// Provisioner returns a provisioner that officers have put into force, or nil. If they define the default one, it replaces
 	// Names, and Profile if it names one.
 	Provisioner func(ctx context.Context, name string) (*Provisioner, error)
-	Validation  validation.Config
+	// Reservations lists the exclusive provisioners; nil: there are none.
+	Reservations func(ctx context.Context) ([]Reservation, error)
+	Validation   validation.Config
 
 	OrderLifetime time.Duration // to prove the names and finalize; 0: 7 days
 	AuthzLifetime time.Duration // of a valid authorization; 0: 30 days

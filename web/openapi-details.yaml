@@ -2523,7 +2523,7 @@ paths:
                 approval: {type: boolean, description: 'For signing, github and gitlab: the policy of the key gets approval and checked.'}
                 approvers: {type: array, items: {type: string}, description: 'One of these people approves each release, in place of the officers. It implies approval.'}
                 many: {type: boolean, description: 'For acme: the external account key registers any number of clients.'}
-                exclusive: {type: boolean, description: 'For acme: the default provisioner denies the domains from then on.'}
+                exclusive: {type: boolean, description: 'For acme: provisioners that need no external account key refuse the domains.', default: true}
                 namespace: {type: string, description: 'For kubernetes. name is then that of the cluster, and of its login and mount.'}
                 cluster: {type: string, description: 'For kubernetes: the JSON of its OpenID configuration, followed by that of its JWK set. A cluster that is known needs none.'}
                 users: {type: array, items: {type: string}, description: 'For ssh without a provisioner: the requesters who log in under their own names. domains are then those of hosts.'}

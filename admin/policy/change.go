@@ -78,6 +78,32 @@ func (b *Book) Check(changes []Change) error {
 	return nil
 }
 
+// With returns the change with one member of its document set, or with a nil value removed. The other members stay as they are.
+func (c Change) With(member string, value any) (Change, error) {
+	var members map[string]jsontext.Value
+	if err := json.Unmarshal(c.Document, &members); err != nil {
+		return c, fmt.Errorf("reading %s %s: %w", c.Kind, c.Name, err)
+	}
+	if members == nil {
+		return c, fmt.Errorf("%s %s is not an object", c.Kind, c.Name)
+	}
+
+	delete(members, member)
+	if value != nil {
+		text, err := json.Marshal(value)
+		if err != nil {
+			return c, fmt.Errorf("encoding %s: %w", member, err)
+		}
+		members[member] = text
+	}
+
+	var err error
+	if c.Document, err = json.Marshal(members); err != nil {
+		return c, fmt.Errorf("encoding %s %s: %w", c.Kind, c.Name, err)
+	}
+	return c, c.Document.Canonicalize()
+}
+
 // Act returns the text that officers sign for the change.
 func (c Change) Act() string {
 	digest, state := c.digest()

@@ -37,7 +37,7 @@ type Options struct {
 	Domains   []string `json:"domains,omitempty"` // and networks, for which the provisioner issues
 	Profile   string   `json:"profile,omitzero"`
 	Many      bool     `json:"many,omitzero"`      // the external account key registers any number of ACME clients
-	Exclusive bool     `json:"exclusive,omitzero"` // the default ACME directory no longer issues for the domains
+	Exclusive *bool    `json:"exclusive,omitzero"` // open ACME directories refuse the domains; a plan makes that the default
 
 	Namespace string `json:"namespace,omitzero"`
 	Cluster   string `json:"cluster,omitzero"` // JSON: its OpenID configuration and its JWK set; a cluster that is known needs none
@@ -47,6 +47,9 @@ type Options struct {
 	Provisioner jsontext.Value `json:"provisioner,omitzero"` // for a use that gives [NoCredential]: the whole policy
 }
 
+// IsExclusive reports whether a planned connection reserves its domains.
+func (o Options) IsExclusive() bool { return o.Exclusive != nil && *o.Exclusive }
+
 // Parameters are the parameters of [admin.ConnectProgram]: the options, and what they require on this server.
 type Parameters struct {
 	admin.Why
@@ -55,7 +58,7 @@ type Parameters struct {
 	Generate []string       `json:"generate,omitempty"` // Key, and the key for AWS access keys or for timestamps
 	Policy   jsontext.Value `json:"policy,omitzero"`    // of the key or provisioner; none: it stays as it is
 	Login    jsontext.Value `json:"login,omitzero"`     // the policy of the login that the request gives
-	Default  jsontext.Value `json:"default,omitzero"`   // with Exclusive: the policy of the default provisioner
+	Default  jsontext.Value `json:"default,omitzero"`   // in requests up to 0.5.0: the policy of the default provisioner
 
 	Replaces  uint64 `json:"replaces,omitzero"`  // with a Provisioner: the entry that put the provisioner of that name into force
 	Unchanged bool   `json:"unchanged,omitzero"` // that provisioner already matches the options

@@ -37,7 +37,7 @@ func (s *Service) Plan(ctx context.Context, requester string, w connect.Options)
 	case p.NamesJobs() && p.Template.Gives != connect.Login:
 		err = connect.Refuse("use",
 			"a repository, its issuer, tags and branches, and no-timestamps are for the uses github and gitlab only")
-	case (p.Many || p.Exclusive) && p.Template.Gives != connect.Secret:
+	case (p.Many || p.Exclusive != nil) && p.Template.Gives != connect.Secret:
 		err = connect.Refuse("use", "many and exclusive are for ACME clients only")
 	case p.Namespace+p.Cluster != "" && p.Template.Gives != connect.PodLogin:
 		err = connect.Refuse("use", "a namespace and a cluster are for the use kubernetes only")

@@ -178,13 +178,13 @@ func TestConnectCommandKnowsEveryDoor(t *testing.T) {
 	}
 
 	t.Run("servers, and nobody else, get the names", func(t *testing.T) {
-		id, lines := connect("team", "--for", "acme", "--domains", "team.localhost", "--many", "--exclusive")
+		id, lines := connect("team", "--for", "acme", "--domains", "team.localhost", "--many")
 		for range 2 {
 			out, _ := onServer(t, "", recipes(lines)["certbot"])
 			expect.Contains(t, "certbot", out, "Successfully received certificate")
 		}
 		expect.Contains(t, "--watch", s.Command(0, "connect", "--request", id, "--watch"), "The first request has arrived")
-		expect.Contains(t, "the default provisioner", s.Command(0, "policy", "show", "provisioner", "default"), "team.localhost")
+		expect.Contains(t, "the provisioner", s.Command(0, "policy", "show", "provisioner", "team"), `"exclusive": true`)
 	})
 
 	t.Run("a second namespace joins its cluster", func(t *testing.T) {

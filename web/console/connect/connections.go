@@ -172,7 +172,7 @@ func (h *Handlers) prepareDisconnect(r *kit.Request, _ *kit.View, page *kit.Form
 		page.Inputs = []kit.Input{kit.RequestReason}
 	}
 
-	if c.Exclusive {
+	if c.Default != nil {
 		page.Explanation = "disconnect.exclusive"
 	} else if c.Template.GivesSecret() {
 		page.Explanation = "disconnect.acme"

@@ -24,7 +24,7 @@ import (
 var formFields = append(approverFields(),
 	"use", "name", "key", "purpose", "days", "aws", "vendor_backup", "domains", "profile", "reason",
 	"approval", "repository", "issuer", "tags", "branches", "no_timestamps",
-	"approvers", "many", "exclusive", "namespace", "cluster",
+	"approvers", "many", "shared", "namespace", "cluster",
 )
 
 // approverFields are the tick boxes of the officers, whose values are their names.
@@ -168,9 +168,12 @@ func (h *Handlers) review(w http.ResponseWriter, r *kit.Request) error {
 		Name: field("name"), Use: connect.Use(field("use")), Key: field("key"), Purpose: field("purpose"), Profile: field("profile"),
 		AWS: field("aws") != "", VendorBackup: field("vendor_backup") != "", Domains: connect.Domains(field("domains")),
 		Approval: field("approval") != "", Approvers: chosenApprovers(r),
-		Many: field("many") != "", Exclusive: field("exclusive") != "", Namespace: field("namespace"), Cluster: field("cluster"),
+		Many: field("many") != "", Namespace: field("namespace"), Cluster: field("cluster"),
 		Repository: field("repository"), Issuer: field("issuer"), NoTimestamps: field("no_timestamps") != "",
 		Tags: connect.Items(field("tags")), Branches: connect.Items(field("branches")),
+	}
+	if field("shared") != "" {
+		options.Exclusive = new(false)
 	}
 	if !options.Approval { // the officers stay ticked when the box above them is cleared
 		options.Approvers = nil

@@ -30,8 +30,17 @@ func provisionerCommand() *cobra.Command {
 		Example: "  chancery acme provisioner retire lab --reason \"closed\"",
 	})
 
+	closing := provisioners.Switch(&cobra.Command{
+		Use: "close NAME", Short: "Ask the officers to close a provisioner to new accounts and all orders",
+		Long:    "The request lists the certificates that could no longer be renewed. Accounts can still revoke their certificates.",
+		Example: "  chancery acme provisioner close default",
+	}, "closed", true)
+	opening := provisioners.Switch(&cobra.Command{
+		Use: "open NAME", Short: "Ask the officers to reopen a closed provisioner", Example: "  chancery acme provisioner open default",
+	}, "closed", false)
+
 	cmdline.Lacks(c, "create", "chancery connect NAME --for acme creates one, and so does chancery policy edit provisioner NAME")
-	c.AddCommand(provisionerList(), show, retire)
+	c.AddCommand(provisionerList(), show, closing, opening, retire)
 	return c
 }
 
@@ -91,10 +100,17 @@ func rowOfProvisioner(policy adminapi.Policy) provisionerRow {
 	if len(p.Names.Deny) > 0 {
 		row.names += ", but not " + strings.Join(p.Names.Deny, ", ")
 	}
+	if p.IsExclusive() {
+		row.names += ", exclusively"
+	}
 
-	row.accounts = "anyone"
-	if p.ExternalAccount {
+	switch {
+	case p.Closed:
+		row.accounts = "closed"
+	case p.ExternalAccount:
 		row.accounts = "need a key"
+	default:
+		row.accounts = "anyone"
 	}
 	return row
 }

@@ -36,7 +36,7 @@ type connection struct {
 	use                     string
 	out, request            string
 	clusterFile, policyFile string
-	softwareKey             bool
+	softwareKey, exclusive  bool
 	all, watch              bool
 }
 
@@ -96,7 +96,7 @@ func Command() *cobra.Command {
 	f.StringSliceVar(&o.options.Domains, "domains", nil, "the domains, with their subdomains, and networks that clients may get")
 	f.StringVar(&o.options.Profile, "profile", "", "the certificate profile; default for ACME: tls-server")
 	f.BoolVar(&o.options.Many, "many", false, "for acme: let any number of servers register with the same key")
-	f.BoolVar(&o.options.Exclusive, "exclusive", false, "for acme: stop the default directory from issuing for these domains")
+	f.BoolVar(&o.exclusive, "exclusive", true, "for acme: directories that need no key refuse these domains; --exclusive=false shares them")
 	f.StringVar(&o.options.Namespace, "namespace", "", "for kubernetes: the namespace whose cert-manager gets certificates")
 	f.StringVar(&o.clusterFile, "cluster", "", "for a cluster's first namespace: `FILE` with its OpenID configuration and its JWK set")
 	f.StringSliceVar(&o.options.Users, "users", nil, "for ssh: the requesters who log in under their own names, such as officer:*")
@@ -179,6 +179,9 @@ func (o *connection) ask(c *cobra.Command) error {
 	}
 	if err := o.readPolicy(template); err != nil {
 		return err
+	}
+	if c.Flags().Changed("exclusive") {
+		o.options.Exclusive = &o.exclusive
 	}
 	hasToken := template.Gives == connect.Token
 

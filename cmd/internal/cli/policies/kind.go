@@ -1,7 +1,9 @@
 package policies
 
 import (
+	"bytes"
 	"context"
+	"encoding/json/jsontext"
 	"fmt"
 	"slices"
 	"strings"
@@ -64,6 +66,48 @@ func (k Kind) Retire(c *cobra.Command) *cobra.Command {
 	g.Flags(c)
 	command.CompleteArg(c, client.PolicyNames(k.Name))
 	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
+}
+
+// Switch makes c the command that asks the officers to set or clear a flag of a policy in force.
+func (k Kind) Switch(c *cobra.Command, member string, on bool) *cobra.Command {
+	var g approve.Request
+	c.RunE = command.WithName(func(c *cobra.Command, name string) error {
+		document, _, err := InForce(c.Context(), &g.API, k.Name, name)
+		if err != nil {
+			return err
+		}
+		if document == nil {
+			return cmdline.UnknownName(fmt.Errorf("there is no %s %s", k.Noun, plaintext.Visible(name)))
+		}
+
+		var value any
+		if on {
+			value = true
+		}
+		change, err := policy.Change{Kind: k.Name, Name: name, Document: document}.With(member, value)
+		if err != nil {
+			return err
+		}
+		return requestChange(c, &g, document, change)
+	})
+
+	g.Flags(c)
+	command.CompleteArg(c, client.PolicyNames(k.Name))
+	return command.Needs(c, rbac.ReadPolicies, rbac.ReadApprovals, rbac.Propose)
+}
+
+// requestChange shows whom a change affects, and asks the officers for it. before is the document in force, or nil.
+func requestChange(c *cobra.Command, g *approve.Request, before jsontext.Value, change policy.Change) error {
+	if before = before.Clone(); before.Canonicalize() == nil && bytes.Equal(before, change.Document) {
+		return g.NothingToDo(c, "Nothing to do: the policy in force already says so.")
+	}
+
+	changes := []policy.Change{change}
+	if err := approve.PlanPolicies(c.Context(), c.ErrOrStderr(), &g.API, changes); err != nil {
+		return err
+	}
+	g.Warned = true
+	return g.Run(c, admin.ChangePolicy, policy.Parameters{Changes: changes})
 }
 
 // RefuseEmptyLists fails for a flag that was given no value, as by an unset shell variable. An empty list would lift a limit.
