@@ -29,6 +29,9 @@ type Action struct {
 	// could not be carried out, with an error that the requester will read.
 	Acts func(ctx context.Context, parameters []byte) ([]string, error)
 
+	// Complete adds what the parameters imply, unless an officer has signed them. It may be nil.
+	Complete func(ctx context.Context, parameters []byte) ([]byte, error)
+
 	// Read reports whether this version can decode the parameters. If it cannot, the request is left to other nodes. It may be nil.
 	Read func(parameters []byte) error
 

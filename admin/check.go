@@ -56,6 +56,12 @@ func (b *Approvals) checkAsk(ctx context.Context, f inForce, a Ask) ([]byte, []s
 		return nil, nil, err
 	}
 
+	if action.Complete != nil && a.Officer == "" {
+		if parameters, err = action.Complete(ctx, parameters); err != nil {
+			return nil, nil, refusal.New(refusal.BadProposal, "parameters", "%v", err)
+		}
+	}
+
 	if action.MayAsk != nil {
 		if err := action.MayAsk(a.requester(), parameters); err != nil {
 			return nil, nil, refusal.New(refusal.BadProposal, "parameters", "%v", err)

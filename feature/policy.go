@@ -24,6 +24,9 @@ type PolicyKind struct {
 
 	// Read refuses a document that could not be used. What depends on other policies or on keys is for a [Reviewer] to refuse.
 	Read policy.Check
+	// Complete writes a default into a new document, where stored documents without that member mean something else. It returns other
+	// documents unchanged, and may be nil.
+	Complete func(policy.Change) (policy.Change, error)
 	// Requesters returns the lists of requesters in a document; it may be nil.
 	Requesters func(name string, document []byte) []requesters.List
 	// Mistakes returns the other patterns in a document that can match nothing, as far as Read accepts them; it may be nil.
@@ -121,6 +124,15 @@ func (ks PolicyKinds) Find(name string) (PolicyKind, bool) {
 		return PolicyKind{}, false
 	}
 	return ks[at], true
+}
+
+// Complete applies [PolicyKind.Complete] to a change. Whatever writes a request for a user's document calls it.
+func (ks PolicyKinds) Complete(c policy.Change) (policy.Change, error) {
+	k, _ := ks.Find(c.Kind)
+	if k.Complete == nil || c.Document == nil {
+		return c, nil
+	}
+	return k.Complete(c)
 }
 
 // Checks returns how each kind is read, as a [policy.Book] takes it.

@@ -27,7 +27,7 @@ func allowances(s feature.Stock) signlimit.Needs {
 			Use:       signlimit.Signatures,
 			Approval:  p.Approval,
 			Approvers: p.Approvers,
-			Checked:   p.Approval && p.Checked,
+			Checked:   p.Approval && p.IsChecked(),
 		}}
 	}
 

@@ -85,10 +85,13 @@ func (s *Signer) planConnection(ctx context.Context, p *connect.Plan) error {
 
 	// A digest has no file that anyone could check.
 	checkable := p.Purpose != audit.PurposeDigest.String()
-	addsApproval := p.Approval && (!rules.Approval || checkable && !rules.Checked)
+	addsApproval := p.Approval && (!rules.Approval || checkable && !rules.IsChecked())
 	if addsApproval {
 		rules.Approval = true
-		rules.Checked = checkable
+		rules.Checked = &checkable
+	}
+	if rules.omitsChecked() {
+		rules.Checked = &checkable
 	}
 
 	if !addsRequester && !addsApproval && !namesApprovers {

@@ -43,7 +43,7 @@ func (s *Signer) consent(ctx context.Context, p *plan, order [32]byte) (consent,
 		return consent{grant: o.Grant.Hash()}, spendApproval(o)
 	case o.uploaded():
 		return consent{checked: audit.CheckedByServer}, nil
-	case !p.policy.Checked && !o.Checked:
+	case !p.policy.IsChecked() && !o.Checked:
 		return consent{}, nil
 	}
 
@@ -60,10 +60,11 @@ func (s *Signer) consent(ctx context.Context, p *plan, order [32]byte) (consent,
 
 // checkHasFile refuses a bare digest if the policy wants files to be checked.
 func (p *Policy) checkHasFile(o Order) error {
-	wantsFiles := p.Checked || len(p.Builders) > 0
+	wantsFiles := p.IsChecked() || len(p.Builders) > 0
 	if wantsFiles && o.Statement.Format == Digest {
 		return refusal.New(refusal.AgainstPolicy, "/key",
-			"key %s signs only files that somebody besides the requester has checked, and a bare digest has no file", o.Key)
+			"key %s signs only files that somebody besides the requester has checked, and a bare digest has no file; "+
+				"to approve digests, write checked: false in its policy", o.Key)
 	}
 	return nil
 }

@@ -3,7 +3,6 @@ package signing
 import (
 	"context"
 	"encoding/hex"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -16,12 +15,11 @@ import (
 	"chancery/signing/release"
 )
 
-// describeOrder tells what is signed from what the requester only states.
+// describeOrder tells what is signed. Nobody has checked the file of a single signature.
 func describeOrder(o Order) request.Description {
 	s := o.Statement
 	format := phrase.Term{Set: "format.", Code: s.Format}
 	signed := phrase.Of("the %s digest %s, as the format %s", s.Hash, hex.EncodeToString(s.Digest), format)
-	fileHash := hex.EncodeToString(s.Artefact)
 
 	d := request.Reversible(phrase.Of("sign a file with the key %s", o.Key), signatureIsTrusted(o.Key))
 	d.Heading = phrase.Of("File to sign")
@@ -29,17 +27,13 @@ func describeOrder(o Order) request.Description {
 		request.Fact("Digest that is signed", signed),
 		request.Fact("Signing key", o.Key),
 		request.Fact("Requested by", requesters.InWords(o.Requester)),
-		request.Fact("File SHA-256", fileHash).Stated(),
-		request.Fact("Size", phrase.Of("%s bytes", int(s.Size))).Stated(),
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Fields)) {
 		d.Rows = append(d.Rows, request.Row{Label: phrase.Of("%s", name), Value: phrase.Of("%s", s.Fields[name])}.Stated())
 	}
 
 	d.Rows = append(d.Rows, claimRows(o.Claims)...)
-	d.Rows = append(d.Rows,
-		request.Warning("the requester states that this is a file of %s bytes with the SHA-256 %s.", fmt.Sprint(s.Size), fileHash),
-		request.Warning("The server has not seen the file. The signature may be for another one, even if sha256sum agrees."))
+	d.Rows = append(d.Rows, approvesDigests())
 	return d
 }
 
@@ -72,10 +66,12 @@ func checkRows(by audit.CheckedBy) []request.Row {
 		return []request.Row{request.Fact("Checked", byApprovers)}
 	}
 
-	return []request.Row{
-		request.Warning("the requester states the SHA-256 of each file, and the server has not seen the files."),
-		request.Warning("The signatures may be for others, even if sha256sum agrees. Approve with --file to check them."),
-	}
+	return []request.Row{approvesDigests()}
+}
+
+// approvesDigests stands where a file's hash would be. The requester could state the hash of one file, and have another file signed.
+func approvesDigests() request.Row {
+	return request.Warning("nobody has checked from which files the digests come. Approve with --file to check them.")
 }
 
 func signatureIsTrusted(key string) phrase.Phrase {
@@ -145,7 +141,7 @@ func (a assessor) release(ctx context.Context, _ request.Viewer, p admin.Release
 		names = append(names, phrase.Of("“%s”", f.Name))
 	}
 	out.Title = phrase.Of("sign %s with the key %s", phrase.List(names), p.Key)
-	if len(list.Files) > maxHashes {
+	if len(list.Files) > maxHashes || p.CheckedBy == audit.Unchecked {
 		return out, nil
 	}
 

@@ -14,6 +14,7 @@ import (
 
 	"chancery/admin/oidc"
 	"chancery/admin/patterns"
+	"chancery/admin/policy"
 	"chancery/admin/quorum"
 	"chancery/admin/requesters"
 	"chancery/audit"
@@ -69,8 +70,9 @@ type Policy struct {
 	// Approval requires a quorum of officers to approve each release. The default is false.
 	Approval bool `json:"approval,omitzero"`
 	// Checked requires the server or each approver to compute the digests from the files again. Without an approval, the key then
-	// signs whatever a requester uploads. The default is false.
-	Checked bool `json:"checked,omitzero"`
+	// signs whatever a requester uploads. Approval and approvers imply true, which Chancery writes into the policy. Write false to have
+	// bare digests approved; such requests show no file hash. A policy from 0.5.0 or earlier that omits the field means false.
+	Checked *bool `json:"checked,omitzero"`
 	// Approvers names the people who approve each release instead of the officers. It implies approval.
 	Approvers *quorum.Panel `json:"approvers,omitzero"`
 	// Builders lists at least two independent build systems, written like requesters. A file is signed without a vote once two of
@@ -194,7 +196,21 @@ func (p *Policy) builderOf(requester string) int {
 
 // needsRelease reports whether approval is only of releases. A request for a single signature can neither be checked, nor be
 // decided by the key's own approvers.
-func (p *Policy) needsRelease() bool { return p.Approvers != nil || p.Approval && p.Checked }
+func (p *Policy) needsRelease() bool { return p.Approvers != nil || p.Approval && p.IsChecked() }
+
+// IsChecked reports whether somebody besides the requester must derive the digests from the files.
+func (p *Policy) IsChecked() bool { return p.Checked != nil && *p.Checked }
+
+// omitsChecked reports whether the policy needs approval, and does not say whether the files are checked.
+func (p *Policy) omitsChecked() bool { return p.Approval && p.Checked == nil }
+
+// completePolicy writes out that an approval implies checked. A stored policy without the field keeps the meaning that officers approved.
+func completePolicy(c policy.Change) (policy.Change, error) {
+	if p, err := ReadPolicy(c.Document); err == nil && p.omitsChecked() {
+		return c.With("checked", true)
+	}
+	return c, nil
+}
 
 func (h *Hours) check() error {
 	if h == nil {

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"chancery/admin/policy"
+	"chancery/feature"
 	"chancery/feature/connect"
 	"chancery/test/kit/expect"
 )
@@ -96,5 +98,25 @@ func TestCallerMustBeBothRequesterAndBuilder(t *testing.T) {
 	p := Policy{Requesters: []string{"login:a/main", "login:c/main"}, Builders: []string{"login:a/*", "login:b/*"}}
 	for requester, want := range map[string]bool{"login:a/main": true, "login:a/main2": false, "login:c/main": false} {
 		expect.Equal(t, requester, p.Admits(requester), want)
+	}
+}
+
+func TestApprovalImpliesChecked(t *testing.T) {
+	for document, want := range map[string]string{
+		`{"approval":true}`:                          `{"approval":true,"checked":true}`,
+		`{"approvers":{"need":1,"people":["rita"]}}`: `{"approvers":{"need":1,"people":["rita"]},"checked":true}`,
+		`{"approval":true,"checked":false}`:          `{"approval":true,"checked":false}`,
+		`{"total":1}`:                                `{"total":1}`,
+	} {
+		written := policy.Change{Kind: PolicyKind, Name: "release", Document: []byte(document)}
+		completed, err := policyKind().Complete(written)
+		expect.ErrorIs(t, "Complete", err, nil)
+		expect.Equal(t, "Complete of "+document, string(completed.Document), want)
+		expect.ErrorIs(t, "checkComplete", checkComplete(feature.NewReview(policy.NewSet(), completed)), nil)
+
+		if document != want {
+			expect.Error(t, "checkComplete of "+document, checkComplete(feature.NewReview(policy.NewSet(), written)), "checked: true")
+			expect.Equal(t, "IsChecked of the stored "+document, policyIn(policy.NewSet().With(written), "release").IsChecked(), false)
+		}
 	}
 }

@@ -15,6 +15,7 @@ func policyKind() feature.PolicyKind {
 		Called:     phrase.Form("the signing policy for %s"),
 		Folder:     "signing",
 		Read:       feature.Reads(read),
+		Complete:   completePolicy,
 		Requesters: feature.ListsOf(read),
 		Mistakes:   feature.MistakesOf(read),
 		Signers:    readSigners,

@@ -182,7 +182,7 @@ func (r *Releases) draft(ctx context.Context, key *KeyView, o ReleaseOrder, enco
 	switch {
 	case !slices.Contains(uploaded, false):
 		p.CheckedBy = audit.CheckedByServer
-	case key.Policy.Checked:
+	case key.Policy.IsChecked():
 		p.CheckedBy = audit.CheckedByApprovers
 	}
 
@@ -352,7 +352,7 @@ func checkTerms(id string, p admin.ReleaseParameters, o Order, key [32]byte, pol
 // outdatedTerms returns why a release does not fit an order under the key's policy, or "".
 func outdatedTerms(p admin.ReleaseParameters, o Order, key [32]byte, policy *Policy) string {
 	stamped := o.Stamp || policy.Stamp == "always"
-	lacksCheck := policy.Checked && p.CheckedBy == audit.Unchecked
+	lacksCheck := policy.IsChecked() && p.CheckedBy == audit.Unchecked
 
 	switch {
 	case p.Key != o.Key || !strings.EqualFold(p.SPKI, hex.EncodeToString(key[:])):

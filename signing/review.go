@@ -1,6 +1,7 @@
 package signing
 
 import (
+	"bytes"
 	"context"
 	"crypto/x509"
 	"fmt"
@@ -48,6 +49,9 @@ func (s *Signer) checkPolicies(ctx context.Context, r *feature.Review) error {
 	if err := s.checkStamps(r); err != nil {
 		return err
 	}
+	if err := checkComplete(r); err != nil {
+		return err
+	}
 
 	current := func(key string) (hsmstore.KeyInfo, bool) {
 		if all, err := versions.Find(s.cfg.Keys, r.After, key, s.cfg.Now()); err == nil {
@@ -60,6 +64,37 @@ func (s *Signer) checkPolicies(ctx context.Context, r *feature.Review) error {
 	}
 
 	return s.checkApprovers(ctx, r)
+}
+
+// checkComplete refuses a new policy that has bypassed completePolicy, as in a request that an officer has signed with another program.
+func checkComplete(r *feature.Review) error {
+	for _, c := range r.Changes {
+		now, _ := r.Before.Find(c.Kind, c.Name)
+		if c.Kind == PolicyKind && policyIn(r.After, c.Name).omitsChecked() && !bytes.Equal(now.JSON, c.Document) {
+			return phrase.Errorf("key %s needs approval, so its policy must say checked: true, or checked: false for bare digests", c.Name)
+		}
+	}
+	return nil
+}
+
+// warnOfChecks says whom a policy stops that begins to have the files of approved signatures checked.
+func warnOfChecks(r *feature.Review) (warnings []phrase.Phrase) {
+	for _, c := range r.Changes {
+		before := policyIn(r.Before, c.Name)
+		after := policyIn(r.After, c.Name)
+		if c.Kind != PolicyKind || !after.Approval || !after.IsChecked() || before.IsChecked() {
+			continue
+		}
+
+		if key, _ := r.Key(c.Name); key.Purpose == audit.PurposeDigest {
+			warnings = append(warnings, phrase.Of(
+				"key %s would sign no bare digests, because nobody can check them; to approve them, write checked: false", c.Name))
+		} else if before.Approval {
+			warnings = append(warnings, phrase.Of("key %s would refuse programs that request single signatures through the API; "+
+				"chancery-sign keeps working, and approvers need the files unless it has --upload", c.Name))
+		}
+	}
+	return warnings
 }
 
 // namedProfile is a profile that the policy of a key names.
@@ -178,6 +213,7 @@ func warnOfPolicies(_ context.Context, r *feature.Review, _ admin.Principal) (w 
 	}
 
 	w.Routes = warnOfProfiles(r)
+	w.Stopped = warnOfChecks(r)
 	return w, nil
 }
 

@@ -2,15 +2,19 @@ package request
 
 import (
 	"context"
+	"encoding/json"
 
 	"chancery/admin"
 	"chancery/admin/approvalterms"
+	"chancery/admin/quorum"
 	"chancery/internal/refusal"
 )
 
 // Handler implements a request in a server. All but Execute may be nil. [admin.Action] says when the approvals service calls each.
 type Handler[P any] struct {
 	MayAsk func(requester string, p P) error
+	// Complete adds what the parameters of an unsigned request imply, and reports whether that has changed them.
+	Complete func(ctx context.Context, p *P) (changed bool, err error)
 	// Permit refuses what the configuration file of this server rules out. The configuration may change while a request waits, so Permit is
 	// called when the request is made, whenever it is checked again, and before it runs.
 	Permit func(ctx context.Context, p P) error
@@ -30,6 +34,9 @@ func (r Request[P]) Bind(h Handler[P]) admin.Action {
 
 	if h.MayAsk != nil {
 		action.MayAsk = b.mayAsk
+	}
+	if h.Complete != nil {
+		action.Complete = b.complete
 	}
 	if h.Recheck != nil {
 		action.Recheck = b.recheck
@@ -55,6 +62,26 @@ type bound[P any] struct {
 func (b bound[P]) read(parameters []byte) error {
 	_, err := b.request.Decode(parameters)
 	return err
+}
+
+func (b bound[P]) complete(ctx context.Context, parameters []byte) ([]byte, error) {
+	p, err := b.request.Decode(parameters)
+	if err != nil {
+		return nil, err
+	}
+	changed, err := b.handler.Complete(ctx, &p)
+	if err != nil {
+		return nil, err
+	}
+	if !changed {
+		return parameters, nil
+	}
+
+	text, err := json.Marshal(p) // v2 would leave a policy that is {} out
+	if err != nil {
+		return nil, err
+	}
+	return quorum.CanonicalParameters(text)
 }
 
 func (b bound[P]) permitted(ctx context.Context, parameters []byte) (P, error) {

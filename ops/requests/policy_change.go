@@ -1,6 +1,7 @@
 package requests
 
 import (
+	"bytes"
 	"context"
 	"encoding/json/v2"
 	"errors"
@@ -28,9 +29,22 @@ func changePolicy(features feature.List) kind[policy.Parameters] {
 		handle: func(s Services) request.Handler[policy.Parameters] {
 			return request.Handler[policy.Parameters]{
 				Permit: s.Policies.permit, Check: s.Policies.Check, Execute: s.Policies.changePolicy, Overtaken: s.Policies.overtaken,
+				Complete: s.Policies.complete,
 			}
 		},
 	}
+}
+
+func (a Policies) complete(_ context.Context, p *policy.Parameters) (changed bool, _ error) {
+	for i, c := range p.Changes {
+		completed, err := a.Kinds.Complete(c)
+		if err != nil {
+			return false, err
+		}
+		changed = changed || !bytes.Equal(completed.Document, c.Document)
+		p.Changes[i] = completed
+	}
+	return changed, nil
 }
 
 func policyEffect(p policy.Parameters) (request.Effect, error) {

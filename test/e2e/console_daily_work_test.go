@@ -58,7 +58,7 @@ func dailyWork(t *testing.T, s *site.Site, b *site.Browser, base string) {
 	b.Do(browse.Click("#do-bulk"), browse.Shown(`#bulk-done[data-revoked="3"]`))
 
 	b.Do(browse.Open(base+"policies/signing/document/edit?view=text"), browse.Shown("#draft"))
-	b.JS(`document.getElementById('document').value = '{"approval": true}'`)
+	b.JS(`document.getElementById('document').value = '{"approval": true, "checked": false}'`)
 	b.Do(browse.Click("#draft"), browse.Click("#ask"), browse.Shown("#vote-rows"))
 	s.Approve(b.RequestID())
 
@@ -72,7 +72,7 @@ func dailyWork(t *testing.T, s *site.Site, b *site.Browser, base string) {
 	}
 	b.Do(browse.Open(base+"signing"), browse.Shown(`#main a[href$="`+asked.ID+`"]`),
 		browse.Click(`#main a[href$="`+asked.ID+`"]`), browse.Shown(".words"))
-	if words := b.Text(".words"); !strings.Contains(words, "10 bytes") {
+	if words := b.Text(".words"); !strings.Contains(words, "nobody has checked") {
 		t.Errorf("the request in words: %s", words)
 	}
 	b.Do(browse.Click("#approve"), browse.Shown(`#vote-rows[data-votes="1"]`))

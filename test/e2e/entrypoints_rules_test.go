@@ -101,8 +101,8 @@ var denyNames = changing(map[string]string{
 
 var requireApproval = changing(map[string]string{
 	"profiles/doors":  `{"approval": true}`,
-	"signing/release": `{"approval": true}`,
-	"signing/digests": `{"approval": true}`,
+	"signing/release": `{"approval": true, "checked": false}`,
+	"signing/digests": `{"approval": true, "checked": false}`,
 })
 
 var closeProfile = changing(map[string]string{"profiles/doors": `{"requesters": ["nobody"]}`})

@@ -10,6 +10,7 @@ import (
 	"chancery/api"
 	"chancery/formats"
 	"chancery/signing/signapi"
+	"chancery/test/kit/expect"
 	"chancery/test/kit/site"
 )
 
@@ -24,13 +25,17 @@ func TestTheHashOfAFileIsShownAsTheRequestersStatement(t *testing.T) {
 	statement := formats.Statement{Format: "powershell", Hash: "sha256", Digest: signed[:], Artefact: named[:], Size: 8}
 	var pending signapi.Pending
 	request := signapi.Request{Key: "release", Statement: statement, Reason: "release"}
+	_, err := s.API(s.Client(), s.Token(), "POST", "/api/v1/sign/attributes", request, &pending)
+	expect.Error(t, "a bare statement under a policy that only says approval", err, "signs only the files of an approved release")
+
+	s.PutInForce(map[string]string{"signing/release": `{"approval": true, "checked": false}`})
 	must1(s.API(s.Client(), s.Token(), "POST", "/api/v1/sign/attributes", request, &pending))
 
 	shown := s.Command(0, "approve", "show", pending.ID)
 	for _, want := range []string{
 		"unchecked  reason, statement: as stated by the requester",
 		fmt.Sprintf("  the sha256 digest %x", signed),
-		fmt.Sprintf("the requester states that this is a file of 8 bytes with the SHA-256 %x", named),
+		"nobody has checked from which files the digests come",
 	} {
 		if !strings.Contains(shown, want) {
 			t.Errorf("approve show lacks %q:\n%s", want, shown)

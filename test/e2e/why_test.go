@@ -154,7 +154,7 @@ func TestWhyExplainsEachKind(whole *testing.T) {
 
 	t.Step("an approved signature names its approvers", func() {
 		d.Generate("firmware", "code", "P-256")
-		d.PutInForce(map[string]string{"signing/firmware": `{"approval": true}`})
+		d.PutInForce(map[string]string{"signing/firmware": `{"approval": true, "checked": false}`})
 		path := d.TempFile("image.bin", "firmware")
 		_, request, _ := strings.Cut(d.Command(5, "sign", path, "--key", "firmware"), "--request ")
 		id, _, _ := strings.Cut(request, "@")

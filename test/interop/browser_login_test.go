@@ -65,7 +65,7 @@ func TestLoginInProduction(t *testing.T) {
 	age()
 	login(browse.Click("#step-up"))
 	run(0, "officer:ada", "whoami")
-	write(t, dir, "policies/signing/document.json", []byte(`{"approval": true}`))
+	write(t, dir, "policies/signing/document.json", []byte(`{"approval": true, "checked": false}`))
 	guarded := strings.Replace(run(0, "{", "profile", "show", "tls-server"), "{", `{"approval": true,`, 1)
 	write(t, dir, "policies/profiles/guarded.json", []byte(guarded))
 	id := regexp.MustCompile(`(?m)^[0-9a-f]{16}\b`).FindString(run(5, "waits for", "apply", "-f", filepath.Join(dir, "policies")))

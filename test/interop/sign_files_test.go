@@ -305,7 +305,7 @@ func TestSignFiles(t *testing.T) {
 	})
 	t.Run("officers decide", func(t *testing.T) {
 		st := st.with(t)
-		st.file("policies/signing/document.yaml", []byte("approval: true\nstamp: always\n"))
+		st.file("policies/signing/document.yaml", []byte("approval: true\nchecked: false\nstamp: always\n"))
 		s.Decided("apply", "-f", filepath.Join(st.dir, "policies"))
 		expect.Contains(t, "policy explain", st.run(0, "policy", "explain", "document"), "Officers must approve each file.")
 		doc := st.file("law.pdf", onePage())

@@ -188,7 +188,7 @@ func signsAPK(s *site.Site, st *signStation) {
 // signsAPKWithOneApproval checks that the two uses of the key need one vote, and count once.
 func signsAPKWithOneApproval(s *site.Site, st *signStation) {
 	s.Decided("key", "create", "approved", "--purpose", "code", "--algorithm", "P-256")
-	s.PutInForce(map[string]string{"signing/approved": `{"approval": true, "total": 1}`})
+	s.PutInForce(map[string]string{"signing/approved": `{"approval": true, "checked": false, "total": 1}`})
 	path := st.file("app.apk", packages.APK(st.t, 24))
 
 	pinned := st.file("android.pem", []byte(st.run(0, "policy", "explain", "approved", "--public")))

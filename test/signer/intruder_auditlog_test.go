@@ -261,7 +261,7 @@ func TestIntruderCannotWithholdADecision(whole *testing.T) {
 	whole.Parallel()
 	in := takeOver(whole, func(p *site.WithSigner) {
 		p.Act("key", "create", "release", "--purpose", "code", "--algorithm", "P-256")
-		act(p, apply(p, "signing/release", `{"approval": true}`)...)
+		act(p, apply(p, "signing/release", `{"approval": true, "checked": false}`)...)
 	})
 	t := story.Of(whole)
 	w := in.workerOf(whole, []protocol.PinnedKey{in.pinned("release"), in.pinned("checkpoint-alpha")})

@@ -72,7 +72,7 @@ func TestIntruderGetsNothingThatNeedsApproval(whole *testing.T) {
 	in := takeOver(whole, func(p *site.WithSigner) {
 		p.Act("key", "create", "release", "--purpose", "code", "--algorithm", "P-256")
 		p.Act("key", "create", "nightly", "--purpose", "code", "--algorithm", "P-256")
-		act(p, apply(p, "signing/release", `{"approval": true}`)...)
+		act(p, apply(p, "signing/release", `{"approval": true, "checked": false}`)...)
 		act(p, apply(p, "profiles/voted", `{"approval": true, `+labProfile("2y")[1:])...)
 		decide(p, ceremonyOf(p, `intermediate: {name: lab, issuer: root, subject: {CN: Lab}}`)...)
 	})

@@ -19,7 +19,7 @@ func TestRemovingAnOfficerDuringAReleaseIsNoIntrusion(t *testing.T) {
 	program.Must(t, nil, p.Bin, "people", "new-key", "carol", "--out", carol)
 	act(p, "people", "add", "carol", "--public-key", carol+".pub", "--role", "crypto-officer")
 	p.Act("key", "create", "release", "--purpose", "code", "--algorithm", "P-256")
-	act(p, apply(p, "signing/release", `{"approval": true}`)...)
+	act(p, apply(p, "signing/release", `{"approval": true, "checked": false}`)...)
 
 	const files = 200
 	for i := range files {

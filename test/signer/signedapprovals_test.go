@@ -149,8 +149,8 @@ func TestHonestServerSignsUnderSignedApprovals(whole *testing.T) {
 	p.Act("key", "create", "packages", "--purpose", "openpgp", "--algorithm", "P-256")
 
 	t.Step("the officers approve one file, in each kind of message", func() {
-		act(p, apply(p, "signing/release", `{"approval": true}`)...)
-		act(p, apply(p, "signing/packages", `{"approval": true}`)...)
+		act(p, apply(p, "signing/release", `{"approval": true, "checked": false}`)...)
+		act(p, apply(p, "signing/packages", `{"approval": true, "checked": false}`)...)
 
 		for format, key := range map[string]string{"cms": "release", "ssh": "release", "openpgp": "packages"} {
 			id, collect := askToSign(p, "sign", p.Write(format+".txt", format), "--key", key, "--format", format)
@@ -172,7 +172,7 @@ func TestHonestServerSignsUnderSignedApprovals(whole *testing.T) {
 		nupkg := release.File{Name: "app.nupkg", Package: &release.Package{SHA256: digest, Format: "nuget", Files: content}}
 
 		p.Act("key", "create", "windows", "--purpose", "code", "--algorithm", "RSA-3072")
-		act(p, apply(p, "signing/windows", `{"approval": true}`)...)
+		act(p, apply(p, "signing/windows", `{"approval": true, "checked": false}`)...)
 		err := post(p, "/api/v1/sign/releases", signapi.ReleaseRequest{Key: "windows", Files: []release.File{nupkg}}, nil)
 		expect.Error(t, "asking for it", err, "sign the files before you pack them")
 	})
@@ -189,7 +189,7 @@ func TestHonestServerSignsUnderSignedApprovals(whole *testing.T) {
 
 	t.Step("a signature that has failed after the HSM is tried again with the same bytes", func() {
 		// No time-stamp comes from there, and it is asked for after the signature.
-		policy := fmt.Sprintf(`{"approvers": {"people": ["bob"], "need": 1}, "stamp_url": "http://%s/nowhere"}`, p.HTTP)
+		policy := fmt.Sprintf(`{"approvers": {"people": ["bob"], "need": 1}, "checked": false, "stamp_url": "http://%s/nowhere"}`, p.HTTP)
 		act(p, apply(p, "signing/release", policy)...)
 
 		id, collect := askToSign(p, "sign", p.Write("late.txt", "late"), "--key", "release", "--timestamp")

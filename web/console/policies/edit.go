@@ -201,7 +201,12 @@ func (h *Handlers) canonical(kind, name, document string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return h.Policies.Canonical(kind, name, b)
+	if b, err = h.Policies.Canonical(kind, name, b); err != nil {
+		return nil, err
+	}
+
+	change, err := h.Kinds.Complete(policy.Change{Kind: kind, Name: name, Document: b})
+	return change.Document, err
 }
 
 // previewPolicy is POST /console/policies/{kind}/{name}/preview: it keeps nothing. Script asks for the part

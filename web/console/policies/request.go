@@ -52,6 +52,11 @@ func (h *Handlers) askPolicy(w http.ResponseWriter, r *kit.Request) error {
 
 // draftPolicy shows the request to the officers.
 func (h *Handlers) draftPolicy(w http.ResponseWriter, r *kit.Request, change policy.Change) error {
+	change, err := h.Kinds.Complete(change) // the user may have chosen an old version
+	if err != nil {
+		return err
+	}
+
 	j, err := jsonv1.Marshal(policy.Parameters{Changes: []policy.Change{change}}) // v2 would leave a document that is {} out
 	if err != nil {
 		return fmt.Errorf("encoding a change of policies: %w", err)

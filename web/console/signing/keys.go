@@ -79,7 +79,7 @@ func approversText(v *kit.View, p *signing.Policy) string {
 	switch {
 	case p == nil || !p.Approval:
 		return ""
-	case p.Approvers == nil && p.Checked:
+	case p.Approvers == nil && p.IsChecked():
 		return v.Lang.Text("signing.officersPerRelease")
 	case p.Approvers == nil:
 		return v.Lang.Text("signing.officers")

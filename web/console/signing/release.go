@@ -213,6 +213,11 @@ func (h *Handlers) addFiles(
 		}
 	}
 
+	if p.CheckedBy == audit.Unchecked { // the requester could state any hash
+		for i := range d.Rows {
+			d.Rows[i].SHA256 = ""
+		}
+	}
 	return nil
 }
 

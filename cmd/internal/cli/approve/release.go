@@ -90,18 +90,27 @@ func (a *Proposal) showFiles(ctx context.Context, w io.Writer, r *client.Remote)
 	if err != nil {
 		return err
 	}
-	if err := printList(w, list, len(list.Files)); err != nil {
+	if err := a.printList(w, list, len(list.Files)); err != nil {
 		return err
 	}
 	return a.printMismatches(ctx, w, r, nil)
 }
 
-// printList prints the first files of a list as sha256sum would, and what the requester has chosen.
-func printList(w io.Writer, list *release.List, most int) error {
+// printList prints the first files of a list as sha256sum would, and what the requester has chosen. Hashes that nobody checks are left out.
+func (a *Proposal) printList(w io.Writer, list *release.List, most int) error {
+	p, err := signing.SignRelease.Decode(a.Parameters)
+	if err != nil {
+		return err
+	}
+
 	var b bytes.Buffer
 	line := func(indent string, f release.File) {
 		format := cmp.Or(f.Format(), "content only")
-		plaintext.Printf(&b, "%s%x  %s (%s, %d bytes)\n", indent, f.SHA256(), f.Name, format, f.Size())
+		if p.CheckedBy == audit.Unchecked {
+			plaintext.Printf(&b, "%s%s (%s)\n", indent, f.Name, format)
+		} else {
+			plaintext.Printf(&b, "%s%x  %s (%s, %d bytes)\n", indent, f.SHA256(), f.Name, format, f.Size())
+		}
 		if details := f.Details(); details != "" {
 			plaintext.Printf(&b, "%s  its signature says: %s\n", indent, details)
 		}
@@ -129,7 +138,7 @@ func printList(w io.Writer, list *release.List, most int) error {
 		plaintext.Printf(&b, "signed with %s\n", choice)
 	}
 
-	_, err := w.Write(b.Bytes())
+	_, err = w.Write(b.Bytes())
 	return err
 }
 
@@ -140,7 +149,7 @@ func (a *Proposal) reviewFiles(ctx context.Context, w io.Writer, r *client.Remot
 	switch {
 	case a.Action == admin.SignRelease:
 		if list, err = a.fetchList(ctx, r); err == nil {
-			err = printList(w, list, maxShownFiles)
+			err = a.printList(w, list, maxShownFiles)
 		}
 	case len(paths) == 0:
 		return false, nil

@@ -155,7 +155,7 @@ func readPolicy(kind feature.PolicyKind, name, path string) (none policy.Change,
 		return none, fmt.Errorf("%s: %w", path, err)
 	}
 
-	return policy.Change{Kind: kind.Name, Name: name, Document: v}, nil
+	return feature.PolicyKinds{kind}.Complete(policy.Change{Kind: kind.Name, Name: name, Document: v})
 }
 
 // difference prints what is to change and returns it.
