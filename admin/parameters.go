@@ -279,6 +279,7 @@ type SubordinateParameters struct {
 	Validity string   `json:"validity,omitzero"` // as 2y or 90d; "": the profile's, which is also the most
 	Permit   []string `json:"permit,omitempty"`  // name constraints, as dns:lab.internal
 	Deny     []string `json:"deny,omitempty"`
+	AnyName  bool     `json:"any_name,omitzero"` // it has no permitted names on purpose
 }
 
 // RevokeIssuerParameters are the parameters of [RevokeIssuer].

@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"slices"
+	"strings"
 
 	"chancery/admin"
 	"chancery/audit"
@@ -112,6 +113,36 @@ func (h *Hierarchy) PrepareSubordinate(ctx context.Context, g *admin.Grant, r ad
 	}
 
 	return p, nil
+}
+
+// AnyName is what users type in place of the permitted names of a CA whose key is elsewhere.
+const AnyName = "any"
+
+// ReadPermitted reads the permitted names of such a CA, as users type them.
+func ReadPermitted(text string) (rules []string, anyName bool) {
+	if strings.EqualFold(strings.TrimSpace(text), AnyName) {
+		return nil, true
+	}
+	return certprofile.SplitRules(text), false
+}
+
+// CheckConstrained refuses a request for a CA that could certify any name, unless the request says so. Nothing here sees or limits
+// what that CA signs, and the policy server/names does not apply to it.
+func (h *Hierarchy) CheckConstrained(ctx context.Context, r admin.SubordinateParameters) error {
+	prof, err := h.subordinateProfile(ctx, r)
+	if err != nil {
+		return err
+	}
+
+	isConstrained := prof.Constraints != nil && len(prof.Constraints.Permit) > 0
+	switch {
+	case r.AnyName && len(r.Permit) > 0:
+		return refusal.New(refusal.BadProfile, "permit", "give either the permitted names or any_name")
+	case !r.AnyName && !isConstrained:
+		return refusal.New(refusal.BadProfile, "permit", "list the names that this CA may certify, as in chancery ca sign --permit "+
+			"dns:mesh.internal; to allow all names, write any, or any_name: true in the API")
+	}
+	return nil
 }
 
 // prepareOutside decides on the certificate of a CA whose key is elsewhere. r says what the CA may do. asked supplies the

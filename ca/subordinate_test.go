@@ -165,3 +165,20 @@ func FuzzCARequest(f *testing.F) {
 		}
 	})
 }
+
+func TestSubordinateNeedsPermittedNamesOrAnExplicitAny(t *testing.T) {
+	t.Parallel()
+	h := catest.New(t)
+
+	for typed, refusal := range map[string]string{"": "list the names", "mesh.test": "", "any": "", " ANY ": ""} {
+		r := meshRequest(nil)
+		r.Deny = []string{"dns:hsm.mesh.test"}
+		r.Permit, r.AnyName = ca.ReadPermitted(typed)
+		expect.Outcome(t, "CheckConstrained with "+typed, h.Authority.Hierarchy.CheckConstrained(t.Context(), r), refusal)
+	}
+
+	both := meshRequest(nil)
+	both.Permit = []string{"dns:mesh.test"}
+	both.AnyName = true
+	expect.Error(t, "CheckConstrained with both", h.Authority.Hierarchy.CheckConstrained(t.Context(), both), "either")
+}

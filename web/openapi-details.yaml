@@ -4414,7 +4414,7 @@ components:
           type: array
           description: >-
             Its certificates for CAs whose keys are elsewhere. The action sign-subordinate asks for one, with the parameters name, issuer,
-            profile, csr (DER in base64), path_len, and optionally validity, permit and deny; revoke-issuer with serials revokes them.
+            profile, csr (DER in base64), path_len, permit or any_name, and optionally validity and deny; revoke-issuer with serials revokes them.
           items:
             type: object
             additionalProperties: false

@@ -108,7 +108,10 @@ func (a Issuers) checkSubordinate(ctx context.Context, p admin.SubordinateParame
 	if err := checkLimitsMatch(p.Permit, p.Deny); err != nil {
 		return err
 	}
-	return lacksOnlyGrant(a.Authority.Hierarchy.PrepareSubordinate(ctx, nil, p))
+	if err := lacksOnlyGrant(a.Authority.Hierarchy.PrepareSubordinate(ctx, nil, p)); err != nil {
+		return err
+	}
+	return a.Authority.Hierarchy.CheckConstrained(ctx, p)
 }
 
 func (a Issuers) readyToSignSubordinate(ctx context.Context, _ admin.Effort, p admin.SubordinateParameters) error {

@@ -88,6 +88,7 @@ func TestChainsOfOthers(whole *testing.T) {
 
 	key, csr := caRequest(t, "Mesh CA")
 	t.Step("officers see the limits of a CA whose key is elsewhere, and clients apply them", func() {
+		says(s.Command(1, "ca", "sign", "mesh", "--csr", csr, "--issuer", "root"), "list the names that this CA may certify")
 		id := s.Asked("ca", "sign", "mesh", "--csr", csr, "--issuer", "root", "--permit", "mesh.test,URI:cluster.local",
 			"--reason", "ticket 4711")
 		says(s.Command(0, "approve", "show", id), "CN=Mesh CA,O=Corp", "ticket 4711", "Path length constraint  0",

@@ -253,7 +253,8 @@ func (p *past) subordinateThing() thing {
 	_, csr := caRequest(p.T, "Mesh")
 	sign := func(name string) {
 		_, csr := caRequest(p.T, "Mesh")
-		serials[name] = p.Decided("ca", "sign", "mesh-"+name, "--csr", csr, "--issuer", "root", "--valid-for", "360d")["serial"].(string)
+		signed := p.Decided("ca", "sign", "mesh-"+name, "--csr", csr, "--issuer", "root", "--permit", "any", "--valid-for", "360d")
+		serials[name] = signed["serial"].(string)
 	}
 	return thing{
 		kind: "subordinate CA", covers: []string{"CAs"}, create: sign,

@@ -30,7 +30,7 @@ func certifyBranch(root, s *site.Site, name string) *branch {
 	cert := filepath.Join(dir, name+".pem")
 	s.Decided("key", "create", name, "--purpose", "issuer", "--subject", "O=Corp,CN="+name)
 	s.Command(0, "ca", "csr", name, "--out", csr)
-	root.Decided("ca", "sign", name, "--csr", csr, "--issuer", "root")
+	root.Decided("ca", "sign", name, "--csr", csr, "--issuer", "root", "--permit", "any")
 	root.Command(0, "ca", "show", name, "--out", cert)
 	s.Decided("ca", "import", name, "--cert", cert)
 	return &branch{Site: s, name: name, client: s.Client(), token: s.Token()}

@@ -323,7 +323,7 @@ func (c *exposedCA) useEverything() {
 	}
 
 	_, csr := caRequest(c.t, "Mesh")
-	c.enact("ca", "sign", "elsewhere", "--csr", csr, "--issuer", "root", "--valid-for", "360d")
+	c.enact("ca", "sign", "elsewhere", "--csr", csr, "--issuer", "root", "--permit", "any", "--valid-for", "360d")
 
 	v := c.newVisit(nil, c.desk)
 	body := must1(json.Marshal(members{"csr": v.csrPEM(v.key), "profile": v.profile}))

@@ -117,9 +117,10 @@ func (h *Handlers) sign(w http.ResponseWriter, r *kit.Request) error {
 		return h.showSign(w, r, values, errors.New(r.Lang.Text("subordinate.pathLen")))
 	}
 
+	permit, anyName := ca.ReadPermitted(values["permit"])
 	err = h.Drafts.Show(w, r, "cas", admin.SignSubordinate, admin.SubordinateParameters{
 		Name: values["name"], Issuer: values["parent"], Profile: values["profile"], CSR: csr, PathLen: pathLen,
-		Validity: values["validity"], Permit: certprofile.SplitRules(values["permit"]), Deny: certprofile.SplitRules(values["deny"]),
+		Validity: values["validity"], Permit: permit, AnyName: anyName, Deny: certprofile.SplitRules(values["deny"]),
 	})
 	if f := kit.AsFailure(err); f.Status == http.StatusUnprocessableEntity {
 		return h.showSign(w, r, values, errors.New(r.Lang.Detail(f)))

@@ -110,9 +110,10 @@ type signing struct {
 func caSignCommand() *cobra.Command {
 	var s signing
 	c := &cobra.Command{
-		Use: "sign NAME --csr FILE --issuer ISSUER", Short: "Ask the officers to certify a CA whose key is elsewhere", RunE: s.run,
-		Long: "For the CA of a service mesh, Vault, FreeIPA, AD CS or a firewall. What that CA signs is not in the audit log, so limit\n" +
-			"it with --permit. If NAME exists, it is renewed, with its current issuer, path length and name constraints unless you\n" +
+		Use: "sign NAME --csr FILE --issuer ISSUER --permit NAMES", RunE: s.run,
+		Short: "Ask the officers to certify a CA whose key is elsewhere",
+		Long: "For the CA of a service mesh, Vault, FreeIPA, AD CS or a firewall. What that CA signs is not in the audit log, so\n" +
+			"--permit is required. If NAME exists, it is renewed, with its current issuer, path length and name constraints unless you\n" +
 			"give others. After approval, chancery ca show NAME --out FILE writes the certificate with its chain.",
 		Example: "  chancery ca sign mesh --csr mesh.csr --issuer root --permit uri:cluster.local --valid-for 1y\n" +
 			"  chancery ca show mesh --out mesh.pem",
@@ -125,7 +126,7 @@ func caSignCommand() *cobra.Command {
 	f.StringVar(&s.p.Profile, "profile", ca.SubordinateProfile, "certificate profile")
 	f.IntVar(&s.p.PathLen, "path-len", 0, "levels of CAs allowed below it")
 	f.StringVar(&s.p.Validity, "valid-for", "", "how long it is valid, e.g. 1y or 90d; default: as long as the profile allows")
-	f.StringArrayVar(&s.permit, "permit", nil, "the only names that it may certify: dns:DOMAIN, ip:NETWORK, email:HOST, uri:HOST")
+	f.StringArrayVar(&s.permit, "permit", nil, "the only names that it may certify: dns:DOMAIN, ip:NETWORK, email:HOST, uri:HOST; or any")
 	f.StringArrayVar(&s.deny, "deny", nil, "names that it may not certify, written as for --permit")
 	return command.Needs(c, rbac.ReadCertificates, rbac.ReadApprovals, rbac.Propose)
 }
@@ -146,7 +147,7 @@ func (s *signing) run(c *cobra.Command, args []string) (err error) {
 		return exit.Errorf(exit.Usage, "--csr %s: %w", s.csr, err)
 	}
 
-	s.p.Permit = certprofile.SplitRules(strings.Join(s.permit, " "))
+	s.p.Permit, s.p.AnyName = ca.ReadPermitted(strings.Join(s.permit, " "))
 	s.p.Deny = certprofile.SplitRules(strings.Join(s.deny, " "))
 	if err := cmp.Or(checkRules("permit", s.permit), checkRules("deny", s.deny), checkNotEmpty(c)); err != nil {
 		return err
