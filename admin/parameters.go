@@ -104,6 +104,22 @@ type KeyParameters struct {
 
 	// Subject is for the key of an issuer whose certificate another CA signs.
 	Subject dn.Name `json:"subject,omitempty"`
+
+	// WithTimestampKey generates [TimestampKey] too.
+	WithTimestampKey bool `json:"with_timestamp_key,omitzero"`
+}
+
+// TimestampKey returns the key that gives signatures their timestamps, unless officers have created another. NuGet accepts only RSA.
+func TimestampKey() KeyParameters {
+	return KeyParameters{Name: "timestamp", Purpose: audit.PurposeTimestamp.String(), Algorithm: "RSA-3072"}
+}
+
+// Keys returns all keys that the request generates.
+func (p KeyParameters) Keys() []KeyParameters {
+	if p.WithTimestampKey {
+		return []KeyParameters{p, TimestampKey()}
+	}
+	return []KeyParameters{p}
 }
 
 // NeedsVendorBackup reports whether the key encrypts only once it is backed up, although no backup HSM can hold it.
@@ -339,7 +355,9 @@ type SignParameters struct {
 	Key       string         `json:"key"`
 	Statement jsontext.Value `json:"statement"` // what is signed of the file: its format, digests, size
 	Timestamp bool           `json:"timestamp,omitzero"`
-	Requester string         `json:"requester"` // who gets the signature
+	// NoTimestamp declines the timestamp that the signature would get by default.
+	NoTimestamp bool   `json:"no_timestamp,omitzero"`
+	Requester   string `json:"requester"` // who gets the signature
 	// Claims are the token claims of the requesting workload.
 	Claims map[string]string `json:"claims,omitzero"`
 	// Request is the id by which the request can be repeated, 32 bytes; none: it cannot.

@@ -4,10 +4,12 @@ import (
 	"context"
 	"slices"
 
+	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/feature/connect"
+	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/plaintext"
 )
 
@@ -31,6 +33,7 @@ func accountTemplate() connect.Template {
 			audit.PurposeCode.String(), audit.PurposeDocument.String(), audit.PurposeDigest.String(), audit.PurposeOpenPGP.String(),
 		},
 		Algorithm: "P-256",
+		NewKey:    newKey,
 		Lines:     connectionLines,
 	}
 }
@@ -52,11 +55,15 @@ func (s *Signer) planConnection(ctx context.Context, p *connect.Plan) error {
 	requester := p.Account()
 	if at := slices.IndexFunc(ciSystems, func(c ciSystem) bool { return c.use == p.Use }); at >= 0 {
 		requester = JobsOf(p.Name, jobRole)
-		if err := s.planJobs(ctx, p, ciSystems[at], rules); err != nil {
+		if err := planJobs(p, ciSystems[at], rules); err != nil {
 			return err
 		}
 	} else if len(rules.Claims) > 0 {
 		return connect.Refuse("key", "key %s signs only for builds that a CI system vouches for; they need no service account", p.Key)
+	}
+
+	if err := s.planTimestamps(ctx, p, rules); err != nil {
+		return err
 	}
 
 	// Who is independent of whom is for the officers to say, in the policy itself.
@@ -118,14 +125,39 @@ func nameApprovers(p *connect.Plan, rules *Policy) error {
 }
 
 // planJobs adds what the jobs of a CI system need besides their key.
-func (s *Signer) planJobs(ctx context.Context, p *connect.Plan, system ciSystem, rules *Policy) error {
-	if err := system.planLogin(p); err != nil {
-		return err
+func planJobs(p *connect.Plan, system ciSystem, rules *Policy) error {
+	if rules.Stamp == "never" || p.Purpose == audit.PurposeOpenPGP.String() {
+		p.NoTimestamps = true
 	}
-	if err := s.planTimestamps(p, rules); err != nil {
-		return err
+	return system.planLogin(p)
+}
+
+// planTimestamps adds a key for timestamps to the request, if the signatures can carry them and nothing else would make them.
+func (s *Signer) planTimestamps(ctx context.Context, p *connect.Plan, rules *Policy) error {
+	signsFiles := p.Purpose == audit.PurposeCode.String() || p.Purpose == audit.PurposeDocument.String()
+	wantsOwn := !p.NoTimestamps && rules.Stamp != "never" && rules.StampURL == ""
+	if !signsFiles || !wantsOwn || s.isSetUpForStamps(keyalg.IsMLDSA(p.Algorithm)) {
+		return nil
 	}
+
+	name := admin.TimestampKey().Name
+	if _, taken := p.Server.Key(name); taken || slices.Contains(p.Generate, name) {
+		return connect.Refuse("no_timestamps", "no key makes timestamps, and the name %s is taken; generate one first, or do without them",
+			name)
+	}
+	p.Generate = append(p.Generate, name)
 	return p.CheckNewKeys(ctx)
+}
+
+// newKey returns a key that a connection generates. Requests up to 0.5.0 gave the timestamp key another name.
+func newKey(p connect.Parameters, name string) (admin.KeyParameters, error) {
+	if name == p.Key || name == connect.AWSKey {
+		return connect.WishedKey(p, name)
+	}
+
+	key := admin.TimestampKey()
+	key.Name = name
+	return key, nil
 }
 
 func connectionLines(s connect.Site, w connect.Options, c connect.Credential) []connect.Snippet {

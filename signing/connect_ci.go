@@ -10,12 +10,10 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/admin"
 	"chancery/admin/workload"
 	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/feature/connect"
-	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/period"
 )
 
@@ -65,10 +63,8 @@ var ciSystems = []ciSystem{
 	},
 }
 
-const (
-	jobRole      = "sign" // the one role of a login that a connection makes
-	timestampKey = "tsa"
-)
+// jobRole is the one role of a login that a connection makes.
+const jobRole = "sign"
 
 func (c ciSystem) template() connect.Template {
 	return connect.Template{
@@ -76,7 +72,7 @@ func (c ciSystem) template() connect.Template {
 		Roles:     []rbac.Role{rbac.Signer},
 		Purposes:  []string{audit.PurposeCode.String(), audit.PurposeDocument.String(), audit.PurposeOpenPGP.String()},
 		Algorithm: "RSA-3072", // NuGet and older versions of rpm take no other
-		NewKey:    newKeyForJobs,
+		NewKey:    newKey,
 		DefaultName: func(w connect.Options) string {
 			return path.Base(strings.TrimSuffix(strings.TrimSpace(w.Repository), ".git"))
 		},
@@ -84,13 +80,6 @@ func (c ciSystem) template() connect.Template {
 			return []connect.Snippet{c.workflow(s, w)}
 		},
 	}
-}
-
-func newKeyForJobs(p connect.Parameters, name string) (admin.KeyParameters, error) {
-	if name == p.Key {
-		return admin.KeyParameters{Name: name, Purpose: p.Purpose, Algorithm: p.Algorithm}, nil
-	}
-	return admin.KeyParameters{Name: name, Purpose: audit.PurposeTimestamp.String(), Algorithm: "RSA-3072"}, nil
 }
 
 // planLogin writes the login of the jobs.
@@ -181,21 +170,4 @@ func readRefs(j *connect.Jobs) (refs []string, err error) {
 		}
 	}
 	return refs, nil
-}
-
-// planTimestamps adds a key for timestamps to the request, if the workflow asks for them and nothing else would make them.
-func (s *Signer) planTimestamps(p *connect.Plan, rules *Policy) error {
-	if rules.Stamp == "never" || p.Purpose == audit.PurposeOpenPGP.String() {
-		p.NoTimestamps = true
-	}
-	if p.NoTimestamps || rules.StampURL != "" || s.hasStampKey(keyalg.IsMLDSA(p.Algorithm)) {
-		return nil
-	}
-
-	if _, taken := p.Server.Key(timestampKey); taken || slices.Contains(p.Generate, timestampKey) {
-		return connect.Refuse("no_timestamps", "no key makes timestamps, and the name %s is taken; generate one first, or do without them",
-			timestampKey)
-	}
-	p.Generate = append(p.Generate, timestampKey)
-	return nil
 }

@@ -114,8 +114,8 @@ func jobVariables(s connect.Site, w connect.Options, client clients.Archive) []s
 // quotes, so the name of a tag or a user cannot become a command.
 func jobScript(w connect.Options, reason string) []string {
 	sign := `"$client/chancery-sign" sign dist --key=` + plaintext.ShellQuote(w.Key) + ` --reason="` + reason + `" --wait`
-	if !w.NoTimestamps {
-		sign += " --timestamp"
+	if w.NoTimestamps {
+		sign += " --no-timestamp"
 	}
 	if w.Approval {
 		sign += " --upload"

@@ -17,12 +17,12 @@ func TestWorkflowPinsTheServersClient(t *testing.T) {
 		expect.Equal(t, "NeedsClients", workflow.NeedsClients, false)
 		expect.Contains(t, "the workflow", workflow.Lines, "CLIENT_URL: https://ca.example/downloads/"+fakeclients.Linux+"\n")
 		expect.Contains(t, "the workflow", workflow.Lines, `CLIENT_SHA256: "`+client.SHA256+`"`)
-		expect.Contains(t, "the workflow", workflow.Lines, "--wait --timestamp")
+		expect.Lacks(t, "the workflow", workflow.Lines, "timestamp")
 		expect.Lacks(t, "the workflow", workflow.Lines, "--upload")
 		expect.Lacks(t, "the workflow", workflow.Lines, "${{")
 
 		options := connect.Options{Name: "app", Key: "release", Approval: true, NoTimestamps: true}
-		expect.Contains(t, "the workflow with approval", system.workflow(site, options).Lines, "--wait --upload")
+		expect.Contains(t, "the workflow with approval", system.workflow(site, options).Lines, "--wait --no-timestamp --upload")
 	}
 }
 

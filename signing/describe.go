@@ -123,8 +123,11 @@ func (a assessor) order(ctx context.Context, _ request.Viewer, o Order) (request
 		return request.Assessment{}, err
 	}
 
-	isRequired := slices.ContainsFunc(keys, func(k KeyView) bool { return k.Name == o.Key && k.Policy.Stamp == "always" })
-	return request.Assessment{Rows: []request.Row{timestampRow(o.Stamp || isRequired)}}, nil
+	isGiven := slices.ContainsFunc(keys, func(k KeyView) bool {
+		byDefault := !o.NoStamp && slices.Contains(k.Timestamps, o.Statement.Format)
+		return k.Name == o.Key && (byDefault || k.Policy.requiresStamp(o))
+	})
+	return request.Assessment{Rows: []request.Row{timestampRow(o.Stamp || isGiven)}}, nil
 }
 
 // release names the first files, and gives the SHA-256 of each file of a small release, for the approver to compare.

@@ -91,7 +91,11 @@ func (s *Signer) file(ctx context.Context, o FileOrder, name string, file *Spool
 	if o.Level != "" && format.Name() != "pdf" {
 		return nil, refusal.New(refusal.BadStatement, "level", "levels are for the format pdf; this file is signed as %s", format.Name())
 	}
+	if o.NoStamp && o.Level.Stamped() {
+		return nil, refusal.New(refusal.BadStatement, "level", "signatures at level %s have a timestamp; omit timestamp", o.Level)
+	}
 	o.Stamp = o.Stamp || o.Level.Stamped()
+	o.NoStamp = o.NoStamp || o.Level == pdf.LevelB && !o.Stamp
 
 	// 3. The time appears in the file too, so a retry must use the same one.
 	if err := s.identifyOrder(ctx, &o, format.Name(), file); err != nil {
@@ -183,7 +187,8 @@ func (s *Signer) identifyOrder(ctx context.Context, o *FileOrder, format string,
 		Artefact          []byte
 		Attachments       map[string][]byte `json:",omitempty"`
 		Replace           bool              `json:",omitzero"`
-	}{o.Key, format, file.Name(), o.Fields, o.Stamp, sum, o.Attachments, o.Replace}, json.Deterministic(true))
+		NoStamp           bool              `json:",omitzero"`
+	}{o.Key, format, file.Name(), o.Fields, o.Stamp, sum, o.Attachments, o.Replace, o.NoStamp}, json.Deterministic(true))
 	if err != nil {
 		return fmt.Errorf("encoding the order: %w", err)
 	}
@@ -231,7 +236,7 @@ func (s *Signer) options(ctx context.Context, o FileOrder, format string) (forma
 	if err != nil {
 		return out, err
 	}
-	out.Stamped = o.Stamp || policy.Stamp == "always"
+	out.Stamped = s.wantsStamp(ctx, key, policy, o.Order, format)
 
 	var chain []*x509.Certificate
 	p := &plan{key: key, versions: all, policy: policy, order: o.Order, at: o.at}

@@ -71,7 +71,8 @@ type HealthFacts struct {
 	Supplied     map[string]time.Time // by key: when the certificate in its signing policy expires
 	Profiles     map[string]string    // by key: the profile that its signing policy names, or ""
 	Blocked      map[string]bool      // by key
-	Unapprovable []string             // the keys of which too few approvers are left
+	NeverSigned  bool
+	Unapprovable []string // the keys of which too few approvers are left
 }
 
 func (h health) collect(ctx context.Context, setup *healthcheck.Setup) (healthcheck.Facts, error) {
@@ -118,6 +119,12 @@ func (h health) collect(ctx context.Context, setup *healthcheck.Setup) (healthch
 		}
 	}
 
+	hasSigned, err := h.hasSigned(ctx, setup)
+	if err != nil {
+		return facts, err
+	}
+	own.NeverSigned = !hasSigned
+
 	facts.Evaluator = own.Evaluate
 	return facts, nil
 }
@@ -148,7 +155,7 @@ func (f HealthFacts) Evaluate(now *healthcheck.Present) (v healthcheck.Verdict) 
 		if k.State != hsmstore.KeyUsable {
 			continue
 		}
-		stamps = stamps || k.Purpose == audit.PurposeTimestamp
+		stamps = stamps || k.Purpose == audit.PurposeTimestamp && f.isInUse(now, k)
 		if _, rests := now.Resting[k.Name]; rests {
 			continue
 		}
@@ -195,6 +202,12 @@ func (f HealthFacts) Evaluate(now *healthcheck.Present) (v healthcheck.Verdict) 
 		})
 	}
 	return v
+}
+
+// isInUse reports whether anybody relies on a timestamp key. Every new CA has such a key, also a CA that never signs a file.
+func (f HealthFacts) isInUse(now *healthcheck.Present, k hsmstore.KeyInfo) bool {
+	hasCertificate := !now.CertificateEnds(sha256.Sum256(k.SPKI), ProfileFor(k.Purpose)).IsZero()
+	return k.Name != admin.TimestampKey().Name || hasCertificate || !f.NeverSigned
 }
 
 // evaluateCertificate evaluates the certificate of one key. ends is zero if it never had a certificate, and renewal is nil if nothing

@@ -12,6 +12,7 @@ import (
 	"chancery/formats/registry"
 	"chancery/hsmstore"
 	"chancery/hsmstore/versions"
+	"chancery/internal/phrase"
 	"chancery/internal/refusal"
 )
 
@@ -24,6 +25,9 @@ type KeyView struct {
 	Hash      string   // by which files are hashed for it
 	Formats   []string // the formats that the key signs, as its algorithm and its policy allow
 	Policy    *Policy
+	// Timestamps lists the formats that get a timestamp by default. NoTimestamps says why others that could carry one do not.
+	Timestamps   []string
+	NoTimestamps phrase.Phrase
 	// DER, its own certificate first; none for OpenPGP. For digests the certificate to sign programs with, if there is one
 	Chain [][]byte
 	// Witnessed says that each signature waits for witnesses. Only [Signer.Show] sets it.
@@ -112,6 +116,7 @@ func (s *Signer) view(ctx context.Context, name string) (*KeyView, error) {
 		}
 	}
 
+	v.Timestamps, v.NoTimestamps = s.stampsByDefault(ctx, key, v.Policy, v.Formats)
 	return v, nil
 }
 

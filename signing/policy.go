@@ -55,9 +55,11 @@ type Policy struct {
 	// MaxSize is the size of the largest file, in bytes. Unless the file is uploaded, the server relies on the size that the
 	// requester states. The default, 0, allows any size.
 	MaxSize int64 `json:"max_size,omitzero"`
-	// Stamp is "always" or "never", and decides whether signatures get an RFC 3161 timestamp. By default the requester decides.
+	// Stamp is "always" or "never", and decides whether signatures get an RFC 3161 timestamp. By default they get one wherever the format
+	// allows, unless the requester declines it.
 	Stamp string `json:"stamp,omitzero"`
-	// StampURL is the URL of an external timestamp authority. The default is Chancery's own timestamp key.
+	// StampURL is the URL of an external timestamp authority. The default is Chancery's own timestamp key. A key with
+	// certificates from another CA gets no timestamps by default without this URL.
 	StampURL string `json:"stamp_url,omitzero"`
 	// UserID is the user ID of an OpenPGP key, for example "Releases <releases@example.org>".
 	UserID string `json:"user_id,omitzero"`

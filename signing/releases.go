@@ -155,7 +155,7 @@ func (s *Signer) checkFile(ctx context.Context, key *KeyView, o Order, f release
 // complete puts the values that follow from the key and the caller into a requester's recipe.
 func (v *KeyView) complete(r release.Recipe, o Order) release.Recipe {
 	r.Hash = v.Hash
-	r.Stamped = o.Stamp || v.Policy.Stamp == "always"
+	r.Stamped = v.Policy.requiresStamp(o) || !o.NoStamp && len(v.Timestamps) > 0
 	r.Requester = o.Name
 	r.Chain = v.Chain
 	return r
@@ -351,13 +351,14 @@ func checkTerms(id string, p admin.ReleaseParameters, o Order, key [32]byte, pol
 
 // outdatedTerms returns why a release does not fit an order under the key's policy, or "".
 func outdatedTerms(p admin.ReleaseParameters, o Order, key [32]byte, policy *Policy) string {
-	stamped := o.Stamp || policy.Stamp == "always"
+	lacksStamp := policy.requiresStamp(o) && !p.Timestamp
+	declinesStamp := !policy.requiresStamp(o) && (o.NoStamp || policy.Stamp == "never")
 	lacksCheck := policy.IsChecked() && p.CheckedBy == audit.Unchecked
 
 	switch {
 	case p.Key != o.Key || !strings.EqualFold(p.SPKI, hex.EncodeToString(key[:])):
 		return "it is for another key, or for an earlier version of this one"
-	case p.Timestamp != stamped:
+	case lacksStamp, declinesStamp && p.Timestamp:
 		return "it differs in the timestamp"
 	case !p.Approvers.Equal(policy.Approvers), lacksCheck:
 		return "the key's policy has changed since"

@@ -183,7 +183,7 @@ func TestSignRefusesOutsideRelease(t *testing.T) {
 		{"another file", "was not approved", func(c *client) { c.order.Statement.Digest = make([]byte, 48) }},
 		{"another requester", admin.ErrNoRequest.Error(), func(c *client) { c.order.Requester = "machine:other" }},
 		{"another key", "for another key", func(c *client) { c.order.Key = "long-hash" }},
-		{"added timestamp", "differs in the timestamp", func(c *client) { c.order.Stamp = true }},
+		{"declined timestamp", "differs in the timestamp", func(c *client) { c.order.NoStamp = true }},
 		{"new approvers", "policy has changed", func(c *client) { c.policy = approversPolicy }},
 		{"check now required", "policy has changed", func(c *client) { c.policy = checkedApprovalPolicy }},
 	} {
@@ -196,6 +196,16 @@ func TestSignRefusesOutsideRelease(t *testing.T) {
 			r.refuses(row.reason, r.sign)
 		})
 	}
+}
+
+func TestReleaseWithoutTimestampsGetsNone(t *testing.T) {
+	r := newReleaser(t)
+	r.order.NoStamp = true
+	r.approve()
+	r.accepts(r.sign())
+
+	r.order = r.order.WithTimestamp(new(true))
+	r.refuses("differs in the timestamp", r.sign)
 }
 
 func TestOpenRefusesAnotherRequester(t *testing.T) {

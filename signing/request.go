@@ -23,7 +23,7 @@ func readOrder(parameters []byte) (o Order, err error) {
 		return o, err
 	}
 
-	o = Order{Key: p.Key, Stamp: p.Timestamp, Requester: p.Requester, Claims: p.Claims}
+	o = Order{Key: p.Key, Stamp: p.Timestamp, NoStamp: p.NoTimestamp, Requester: p.Requester, Claims: p.Claims}
 	if n := len(p.Request); n != 0 && n != len(o.ID) {
 		return o, fmt.Errorf("request: %d bytes; it must have %d, or be omitted", n, len(o.ID))
 	}
@@ -70,7 +70,7 @@ func (s *Signer) recheckRelease(ctx context.Context, p admin.ReleaseParameters) 
 		return nil
 	}
 
-	o := Order{Key: p.Key, Requester: p.Requester, Stamp: p.Timestamp}
+	o := Order{Key: p.Key, Requester: p.Requester}
 	if why := outdatedTerms(p, o, sha256.Sum256(key.SPKI), key.Policy); why != "" {
 		return errors.New(why)
 	}

@@ -54,7 +54,8 @@ func (r Requests) Ask(ctx context.Context, by admin.Principal, o Order, reason s
 	}
 
 	p := admin.SignParameters{
-		Reason: reason, Key: o.Key, Statement: statement, Timestamp: o.Stamp, Requester: o.Requester, Claims: o.Claims,
+		Reason: reason, Key: o.Key, Statement: statement, Timestamp: o.Stamp, NoTimestamp: o.NoStamp, Requester: o.Requester,
+		Claims: o.Claims,
 	}
 	if o.ID != ([32]byte{}) { // two proposals for one request then lead to one signature
 		p.Request = o.ID[:]

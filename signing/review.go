@@ -197,7 +197,7 @@ func (s *Signer) checkStamps(r *feature.Review) error {
 		key, _ := r.Key(c.Name)
 		if newlyDemands && !s.hasStampKey(keyalg.IsMLDSA(key.Algorithm)) {
 			return phrase.Errorf("key %s would sign nothing, because stamp is always and no key makes timestamps; set stamp_url, "+
-				"or first run chancery key create tsa --purpose timestamp --algorithm P-256", c.Name)
+				"or first run %s", c.Name, createStampKey)
 		}
 	}
 	return nil

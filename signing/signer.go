@@ -93,10 +93,12 @@ type Config struct {
 	Stamps    Stamps
 	// CheckClock is [Authority.CheckClock] of this CA's own time-stamps; it may be nil.
 	CheckClock func(ctx context.Context) error
-	Spool      *Spool           // for uploaded files
-	API        string           // base of the HTTPS URLs in receipts
-	Now        func() time.Time // nil: time.Now
-	Log        *slog.Logger     // nil: slog.Default()
+	// StampCertificate is [Authority.Certificate] of these time-stamps; it may be nil.
+	StampCertificate func(ctx context.Context) (*x509.Certificate, error)
+	Spool            *Spool           // for uploaded files
+	API              string           // base of the HTTPS URLs in receipts
+	Now              func() time.Time // nil: time.Now
+	Log              *slog.Logger     // nil: slog.Default()
 }
 
 // BlockedKeys finds a key that was reported as compromised. Errors: audit.ErrNotFound.
@@ -145,7 +147,8 @@ func New(cfg Config) *Signer {
 type Order struct {
 	Key       string // name
 	Statement formats.Statement
-	Stamp     bool              // with a time-stamp
+	Stamp     bool              // fail unless it gets a time-stamp; see [Order.WithTimestamp]
+	NoStamp   bool              // without the time-stamp that it would get by default
 	Requester string            // pseudonym, is recorded in the audit log
 	Name      string            // of the requester, as a visible signature shows it; see [NameOf]
 	Client    string            // address of the requester, or ""; the audit log commits to it
@@ -252,7 +255,8 @@ func (o Order) digest() ([32]byte, error) {
 		Key       string
 		Statement formats.Statement
 		Stamp     bool
-	}{o.Key, o.Statement, o.Stamp}, json.Deterministic(true))
+		NoStamp   bool `json:",omitzero"`
+	}{o.Key, o.Statement, o.Stamp, o.NoStamp}, json.Deterministic(true))
 	return audit.Digest("signing-order", text), err
 }
 
@@ -528,7 +532,7 @@ func (s *Signer) plan(ctx context.Context, o Order) (*plan, error) {
 		return nil, err
 	}
 
-	p.stamp = o.Stamp || p.policy.Stamp == "always"
+	p.stamp = s.wantsStamp(ctx, key, p.policy, o, o.Statement.Format)
 	if _, takes := p.frame.(*formats.CMS); p.stamp && !takes { // before it counts as a signature
 		return nil, refusal.New(refusal.AgainstPolicy, "/timestamp",
 			"signatures of the format %s have no place for a time-stamp, which the request or the policy of key %s requires",

@@ -172,6 +172,7 @@ func TestAttack_SIG_13_BareDigest(t *testing.T) {
 func TestAttack_SIG_18_RepeatedRequest(t *testing.T) {
 	h := useFixture(t)
 	o, _, _ := h.order(t, "document", "cms", []byte("once"))
+	o.NoStamp = true // a timestamp has entries of its own
 	rand.Read(o.ID[:])
 	before := h.ledger.Head().Size
 	var wg sync.WaitGroup

@@ -52,13 +52,15 @@ type AuthorityConfig struct {
 
 // ErrClock means that the clock is unreliable, so nothing is stamped.
 var ErrClock = clienterror.New("the clock is unreliable", clienterror.Unavailable,
-	"the clock of the time-stamping authority is in doubt, so nothing is time-stamped; tell the operator")
+	"the clock of the time-stamping authority is in doubt, so nothing is time-stamped; the operator must correct or "+
+		"synchronize it: timedatectl set-ntp true; --no-timestamp makes a signature that expires with its certificate")
 
 // ErrNoStamps means that the cluster has no key for time-stamps.
 var ErrNoStamps = clienterror.New(
-	"there is no key for time-stamps; officers can generate one: chancery key create tsa --purpose timestamp --algorithm P-256",
+	"there is no key for time-stamps; officers can generate one: "+createStampKey,
 	clienterror.Unavailable,
-	"there is no key for time-stamps here (ML-DSA keys stamp only ML-DSA signatures); ask without one, or have the officers generate one")
+	"there is no key for time-stamps here that works (ML-DSA keys stamp only ML-DSA signatures); sign with --no-timestamp, or have the "+
+		"officers enable or generate one: "+createStampKey)
 
 // NewAuthority returns a time-stamping authority.
 func NewAuthority(cfg AuthorityConfig) *Authority {
@@ -148,8 +150,7 @@ func (a *Authority) newestEntry(ctx context.Context) (time.Time, error) {
 // Stamp makes a token (RFC 3161 §2.4.2); client is the address of the requester, or "". When it returns nil, the token is in the audit log.
 // Errors: ErrClock, ErrNoStamps, and errors from the signing path.
 func (a *Authority) Stamp(ctx context.Context, r timestamp.Request, requester, client string) ([]byte, error) {
-	now, _ := a.cfg.Clock()
-	working, err := a.cfg.Schedules.working(ctx, a.cfg.Keys, now, func(p audit.Purpose) bool { return p == audit.PurposeTimestamp })
+	working, err := a.working(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -176,6 +177,37 @@ func (a *Authority) Stamp(ctx context.Context, r timestamp.Request, requester, c
 	return nil, err
 }
 
+func (a *Authority) working(ctx context.Context) ([]workingKey, error) {
+	now, _ := a.cfg.Clock()
+	return a.cfg.Schedules.working(ctx, a.cfg.Keys, now, func(p audit.Purpose) bool { return p == audit.PurposeTimestamp })
+}
+
+// Certificate returns the certificate of the key that is tried first for a signature without ML-DSA. Errors: ErrNoStamps.
+func (a *Authority) Certificate(ctx context.Context) (*x509.Certificate, error) {
+	working, err := a.working(ctx)
+	if err != nil {
+		return nil, err
+	}
+	keys := chosen(working, timestamp.OnlyClassical)
+	if len(keys) == 0 {
+		return nil, ErrNoStamps
+	}
+
+	chain, err := a.chainOf(ctx, keys[0].Name)
+	if err != nil {
+		return nil, err
+	}
+	return chain[0], nil
+}
+
+func (a *Authority) chainOf(ctx context.Context, key string) ([]*x509.Certificate, error) {
+	cert, err := a.cfg.CA.CertificateFor(ctx, key, keyProfiles[audit.PurposeTimestamp])
+	if err != nil {
+		return nil, fmt.Errorf("certificate of key %s: %w", key, err)
+	}
+	return a.chains.parse(key, cert)
+}
+
 // chosen returns the keys of one kind. An outage of these is no reason to use the others.
 func chosen(keys []workingKey, choice timestamp.KeyChoice) []workingKey {
 	wanted := slices.DeleteFunc(slices.Clone(keys), func(k workingKey) bool {
@@ -193,11 +225,7 @@ func (a *Authority) stampWith(ctx context.Context, name string, r timestamp.Requ
 		return nil, err
 	}
 
-	cert, err := a.cfg.CA.CertificateFor(ctx, name, keyProfiles[audit.PurposeTimestamp])
-	if err != nil {
-		return nil, fmt.Errorf("certificate of key %s: %w", name, err)
-	}
-	chain, err := a.chains.parse(name, cert)
+	chain, err := a.chainOf(ctx, name)
 	if err != nil {
 		return nil, err
 	}

@@ -691,6 +691,7 @@ paths:
               properties:
                 sha256: {type: string, pattern: '^[0-9A-Fa-f]{64}$', description: SHA-256 of the document.}
                 key: {type: string, description: Name of a document key., default: document}
+                timestamp: {type: boolean, description: 'true requires a timestamp (RFC 3161), and false declines it. By default, there is one.'}
       responses:
         '201':
           description: The signature is durable and in the audit log.
@@ -725,7 +726,7 @@ paths:
               properties:
                 key: {type: string, description: Name of a signing key., default: document}
                 statement: {$ref: '#/components/schemas/Statement'}
-                timestamp: {type: boolean, description: With a time-stamp (RFC 3161)., default: false}
+                timestamp: {type: boolean, description: 'true requires a timestamp (RFC 3161), and false declines it. By default, there is one wherever the format allows.'}
                 reason: {type: string, description: 'For the officers, if the policy of the key requires their approval.'}
                 dry_run: {type: boolean, description: Only report whether it would be signed., default: false}
                 release: {type: string, description: 'ID of an approved request of `/api/v1/sign/releases` that lists the file. Each of its files is signed once, however often it is asked for.'}
@@ -754,7 +755,7 @@ paths:
               required: [key, files]
               properties:
                 key: {type: string}
-                timestamp: {type: boolean, default: false}
+                timestamp: {type: boolean, description: 'true requires a timestamp (RFC 3161), and false declines it. By default, there is one wherever the format allows.'}
                 reason: {type: string}
                 continues: {type: string, description: 'ID of an earlier request of the caller. It is the answer if it still stands and has all the files.'}
                 recipe: {$ref: '#/components/schemas/Recipe'}
@@ -4569,6 +4570,8 @@ components:
         spki_sha256: {type: string, description: 'Of the current version, hex.'}
         hash: {type: string, description: The hash algorithm for files signed with it.}
         formats: {type: [array, 'null'], items: {type: string}}
+        timestamps: {type: array, items: {type: string}, description: The formats that get a timestamp by default.}
+        no_timestamps: {type: string, description: Why other formats that could carry a timestamp get none.}
         policy: {type: object, description: 'What it signs, for whom and how often; docs/signing/keys.md describes it.'}
         chain: {type: string, description: 'PEM, its certificate first.'}
         openpgp: {type: string, description: 'Public key for OpenPGP, armored.'}

@@ -39,7 +39,7 @@ func root() *cobra.Command {
 			"only digests leave it,\nexcept with --upload, and for a package whose content is signed under an approval.\n\n" +
 			"Exit codes: 0 ok, 1 error, 2 usage, 4 authentication, 5 waits for approval, 7 verification failed, 8 CRL unavailable.",
 		Example: "  chancery-sign login https://ca.example --fingerprint AB:CD:… --token-file token.txt\n" +
-			"  chancery-sign sign setup.exe --key release --timestamp",
+			"  chancery-sign sign setup.exe --key release",
 		SilenceUsage: true, SilenceErrors: true, Version: cmdline.Version(version),
 	}
 

@@ -31,7 +31,7 @@ inputs:
     description: What approvers read
     default: ${{ github.ref_name }} by ${{ github.actor }}
   timestamp:
-    description: Add timestamps
+    description: Add timestamps wherever the format allows
     default: 'true'
   wait:
     description: Wait for the approval, or for the second builder

@@ -49,7 +49,9 @@ set -- sign "--key=$SIGN_KEY" "--format=$SIGN_FORMAT" "--reason=$SIGN_REASON"
 set -f
 for switch in $(printf '%s' "$SIGN_SWITCHES" | tr '[:upper:]' '[:lower:]'); do
   case $switch in
-  timestamp=true | wait=true | inside=true | replace=true | upload=true) set -- "$@" "--${switch%=*}" ;;
+  timestamp=true) ;; # the client adds one wherever the format allows
+  timestamp=false) set -- "$@" --no-timestamp ;;
+  wait=true | inside=true | replace=true | upload=true) set -- "$@" "--${switch%=*}" ;;
   *=false) ;;
   *) fail "$switch: this input must be true or false" ;;
   esac

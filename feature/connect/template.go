@@ -143,7 +143,7 @@ func (o Template) policyName(p Parameters) string {
 func (o Template) NewKeys(p Parameters) (list []admin.KeyParameters, err error) {
 	newKey := o.NewKey
 	if newKey == nil {
-		newKey = wishedKey
+		newKey = WishedKey
 	}
 
 	for _, name := range p.Generate {
@@ -156,8 +156,8 @@ func (o Template) NewKeys(p Parameters) (list []admin.KeyParameters, err error) 
 	return list, nil
 }
 
-// wishedKey returns the key that the options describe. Any other name is the name of [AWSKey].
-func wishedKey(p Parameters, name string) (admin.KeyParameters, error) {
+// WishedKey returns the key that the options describe. Any other name is the name of [AWSKey].
+func WishedKey(p Parameters, name string) (admin.KeyParameters, error) {
 	if name != p.Key {
 		return admin.KeyParameters{Name: name, Purpose: audit.PurposeSecret.String(), Algorithm: keyalg.HMAC256}, nil
 	}

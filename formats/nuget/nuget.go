@@ -183,7 +183,12 @@ func (p *prepared) Advice() []string {
 	if p.stamped {
 		return nil
 	}
-	return []string{"without --timestamp, NuGet rejects the package once the key's certificate has expired"}
+	return []string{"without a timestamp, NuGet rejects the package once the key's certificate has expired"}
+}
+
+// AcceptsAuthority reports whether NuGet accepts the timestamps that are made under a certificate.
+func AcceptsAuthority(c *x509.Certificate) bool {
+	return CheckKey(c.PublicKey) == nil && isSignedByRSA(c)
 }
 
 // checkStamps refuses a timestamp that would make NuGet reject the package (NU3022, NU3023).
@@ -194,7 +199,7 @@ func checkStamps(signature []byte) error {
 	}
 
 	for _, token := range signed.Unsigned(oidStampToken) {
-		if authority := cms.SignerOf(token); authority != nil && (CheckKey(authority.PublicKey) != nil || !isSignedByRSA(authority)) {
+		if authority := cms.SignerOf(token); authority != nil && !AcceptsAuthority(authority) {
 			return fmt.Errorf("%w: NuGet accepts only timestamps by an RSA key from an RSA issuer, and that of %s is not one; "+
 				"docs/signing/README.md says how to get them", formats.ErrUnsupported, formats.QuoteName(formats.NameOf(authority)))
 		}

@@ -168,7 +168,7 @@ func connectedKeyRows(template connect.Template, p connect.Parameters) (rows []r
 	for _, name := range p.Generate {
 		switch {
 		case name == p.Key:
-		case template.GivesLogin():
+		case name != connect.AWSKey:
 			rows = append(rows, request.Fact("Also creates", phrase.Of("%s (for timestamps)", name)))
 		default:
 			rows = append(rows, request.Fact("Also creates", phrase.Of("aws-access (used to derive all AWS access keys)")))

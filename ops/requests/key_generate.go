@@ -7,6 +7,7 @@ import (
 	"chancery/admin"
 	"chancery/feature"
 	"chancery/feature/request"
+	"chancery/hsmstore"
 	"chancery/internal/phrase"
 	"chancery/ops/keys"
 )
@@ -16,19 +17,50 @@ func generateKey(purposes feature.Purposes) kind[admin.KeyParameters] {
 	return kind[admin.KeyParameters]{
 		Name: admin.GenerateKey,
 		Read: readKey,
-		Acts: func(p admin.KeyParameters) ([]string, error) {
-			spec, err := keySpec(purposes, p)
-			return []string{spec.Act()}, err
+		Acts: func(p admin.KeyParameters) (acts []string, _ error) {
+			specs, err := keySpecs(purposes, p)
+			for _, spec := range specs {
+				acts = append(acts, spec.Act())
+			}
+			return acts, err
 		},
 		Describe: describeGeneration,
-		Effect:   func(p admin.KeyParameters) (request.Effect, error) { return keyEffect(p.Name, p.Purpose, p.Algorithm) },
+		Effect:   generationEffect,
 		handle: func(s Services) request.Handler[admin.KeyParameters] {
 			return request.Handler[admin.KeyParameters]{
 				Permit: func(_ context.Context, p admin.KeyParameters) error { return s.Keys.permit(p.Purpose) },
-				Check:  s.Keys.CheckGenerate, Execute: s.Keys.generateKey, Obstacle: s.Keys.ReadyToGenerate,
+				Check:  s.Keys.CheckGenerate, Execute: s.Keys.generateKey, Obstacle: s.Keys.ReadyToGenerate, Complete: s.Keys.complete,
 			}
 		},
 	}
+}
+
+func keySpecs(purposes feature.Purposes, p admin.KeyParameters) (specs []hsmstore.KeySpec, _ error) {
+	for _, key := range p.Keys() {
+		spec, err := keySpec(purposes, key)
+		if err != nil {
+			return nil, err
+		}
+		specs = append(specs, spec)
+	}
+	return specs, nil
+}
+
+func generationEffect(p admin.KeyParameters) (all request.Effect, _ error) {
+	for _, key := range p.Keys() {
+		effect, err := keyEffect(key.Name, key.Purpose, key.Algorithm)
+		if err != nil {
+			return all, err
+		}
+		all.Keys = append(all.Keys, effect.Keys...)
+	}
+	return all, nil
+}
+
+func (a Keys) complete(_ context.Context, p *admin.KeyParameters) (changed bool, _ error) {
+	changed = !p.WithTimestampKey && keys.BringsTimestampKey(*p, a.HSM.Keys())
+	p.WithTimestampKey = p.WithTimestampKey || changed
+	return changed, nil
 }
 
 func describeGeneration(p admin.KeyParameters) request.Description {
@@ -48,6 +80,11 @@ func describeGeneration(p admin.KeyParameters) request.Description {
 		request.Fact("Algorithm", keys.DisplayAlgorithm(p.Purpose, p.Algorithm)),
 		request.Fact("Subject", p.Subject.String()),
 	}
+	if p.WithTimestampKey {
+		d.Rows = append(d.Rows, request.Fact("Also creates", phrase.Of("%s (for timestamps)", admin.TimestampKey().Name)))
+		d.Consequences = append(d.Consequences,
+			phrase.Of("Signatures then get timestamps by default, and fail while the server's clock is not synchronized."))
+	}
 	d.Notes = warnOfVendorBackup(p)
 	return d
 }
@@ -63,11 +100,17 @@ func warnOfVendorBackup(p admin.KeyParameters) []request.Row {
 
 // CheckGenerate refuses a key that could not be generated, before any officer is asked.
 func (a Keys) CheckGenerate(ctx context.Context, p admin.KeyParameters) error {
-	spec, err := keySpec(a.KeyService.Purposes, p)
+	specs, err := keySpecs(a.KeyService.Purposes, p)
 	if err != nil {
 		return err
 	}
-	return a.mayCreate(ctx, spec.Name, spec)
+
+	for _, spec := range specs {
+		if err := a.mayCreate(ctx, spec.Name, spec); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // ReadyToGenerate returns what the generation of a key waits for.
@@ -81,14 +124,19 @@ func (a Keys) ReadyToGenerate(ctx context.Context, effort admin.Effort, p admin.
 
 // generateKey carries out admin.GenerateKey.
 func (a Keys) generateKey(ctx context.Context, g *admin.Grant, p admin.KeyParameters) (any, error) {
-	spec, err := keySpec(a.KeyService.Purposes, p)
+	specs, err := keySpecs(a.KeyService.Purposes, p)
 	if err != nil {
 		return nil, err
 	}
-	k, err := a.HSM.Lifecycle.GenerateKey(ctx, g, spec)
+
+	// Another request may have brought the timestamp key in the meantime.
+	if !keys.BringsTimestampKey(p, a.HSM.Keys()) {
+		specs = specs[:1]
+	}
+
+	generated, err := a.HSM.Lifecycle.GenerateKeys(ctx, g, specs...)
 	if err != nil {
 		return nil, err
 	}
-	hash := k.SPKIHash()
-	return map[string]string{"key": spec.Name, "spki_sha256": fmt.Sprintf("%x", hash)}, nil
+	return map[string]string{"key": p.Name, "spki_sha256": fmt.Sprintf("%x", generated[0].SPKIHash())}, nil
 }

@@ -28,6 +28,9 @@ type Key struct {
 	OpenPGP   string         `json:"openpgp,omitempty"`  // public key, armored
 	Caller    string         `json:"caller,omitempty"`   // the name that a visible signature shows for the requester
 	Witnessed bool           `json:"witnessed,omitzero"` // each signature waits for witnesses
+
+	Timestamps   []string `json:"timestamps,omitempty"`    // the formats that get a timestamp by default
+	NoTimestamps string   `json:"no_timestamps,omitempty"` // why other formats that could carry a timestamp get none
 }
 
 // KeyList is the response to GET /api/v1/sign/keys.
@@ -39,8 +42,8 @@ type KeyList struct {
 type Request struct {
 	Key       string            `json:"key"` // name; "": document
 	Statement formats.Statement `json:"statement"`
-	Timestamp bool              `json:"timestamp,omitempty"`
-	Reason    string            `json:"reason,omitempty"` // for the officers, if they decide
+	Timestamp *bool             `json:"timestamp,omitzero"` // nil: wherever the format allows
+	Reason    string            `json:"reason,omitempty"`   // for the officers, if they decide
 	DryRun    bool              `json:"dry_run,omitempty"`
 	Release   string            `json:"release,omitempty"` // ID of the approved request that lists the file
 	Checked   bool              `json:"checked,omitzero"`  // the file was sent to POST /api/v1/sign/checks
@@ -49,7 +52,7 @@ type Request struct {
 // ReleaseRequest is the body of POST /api/v1/sign/releases.
 type ReleaseRequest struct {
 	Key       string         `json:"key"`
-	Timestamp bool           `json:"timestamp,omitzero"`
+	Timestamp *bool          `json:"timestamp,omitzero"`
 	Reason    string         `json:"reason,omitempty"`
 	Continues string         `json:"continues,omitempty"` // ID of an earlier request, which is the answer if it covers the files
 	Recipe    release.Recipe `json:"recipe"`
@@ -58,7 +61,7 @@ type ReleaseRequest struct {
 
 // CheckRequest is the part "request" of POST /api/v1/sign/checks?key=NAME. The part "file" follows it.
 type CheckRequest struct {
-	Timestamp bool           `json:"timestamp,omitzero"`
+	Timestamp *bool          `json:"timestamp,omitzero"`
 	Release   string         `json:"release,omitempty"` // ID of the approved request, for a package whose content is signed
 	Recipe    release.Recipe `json:"recipe"`
 	File      release.File   `json:"file"`
@@ -104,8 +107,9 @@ type DigestRequest struct {
 
 // CMSRequest is the body of POST /api/v1/sign/cms.
 type CMSRequest struct {
-	SHA256 string `json:"sha256"` // of the document, hex
-	Key    string `json:"key"`
+	SHA256    string `json:"sha256"` // of the document, hex
+	Key       string `json:"key"`
+	Timestamp *bool  `json:"timestamp,omitzero"`
 }
 
 // CMS is the response to POST /api/v1/sign/cms.

@@ -34,7 +34,8 @@ func (*awaitsBuilder) Error() string { return "it waits for a second builder" }
 func (s *session) request(statement formats.Statement) signapi.Request {
 	w := s.options
 	return signapi.Request{
-		Key: w.key, Statement: statement, Timestamp: w.timestamp, Reason: w.reason, Release: s.release, Checked: s.uploadsEachFile(),
+		Key: w.key, Statement: statement, Timestamp: w.timestampChoice(), Reason: w.reason, Release: s.release,
+		Checked: s.uploadsEachFile(),
 	}
 }
 
@@ -174,7 +175,7 @@ func (s *session) askForRelease(ctx context.Context, files []*outcome) (*pending
 
 	// Nobody is asked to approve a part of a release.
 	w := s.options
-	ask := signapi.ReleaseRequest{Key: w.key, Timestamp: w.timestamp, Reason: w.reason, Recipe: s.recipe}
+	ask := signapi.ReleaseRequest{Key: w.key, Timestamp: w.timestampChoice(), Reason: w.reason, Recipe: s.recipe}
 	ask.Continues = s.journal.requests[s.stage]
 
 	var failures []error

@@ -20,13 +20,14 @@ type options struct {
 	exclude exclusions
 	many    bool // there may be more than one signature, so a summary is printed, and --out is a folder
 
-	key, format, reason string
-	fields              map[string]string
-	font, picture       string
-	apkCertificate      string
-	timestamp, detached bool
-	replace, inside     bool
-	level               pdf.Level
+	key, format, reason    string
+	fields                 map[string]string
+	font, picture          string
+	apkCertificate         string
+	timestamp, noTimestamp bool
+	detached               bool
+	replace, inside        bool
+	level                  pdf.Level
 
 	upload, wait, dry, asJSON bool
 	request                   string    // its approval was already asked for
@@ -47,7 +48,7 @@ func (w options) of(j job) options {
 const stdout = "-"
 
 const signHelp = `Hashes each FILE locally, has the server sign the data that its format requires with a key in the HSM cluster, verifies
-the signature, and only then writes it.
+the signature, and only then writes it. Wherever the format allows, a timestamp makes the signature outlive the certificate.
 
 Formats that embed signatures, such as pe, msi, jar, pdf, nuget, apk and rpm, are signed in place: the signed file
 replaces FILE atomically. Existing signatures by others are kept. With --out, FILE is left unchanged. A Release file
@@ -61,8 +62,8 @@ If a run is interrupted, the same command resumes it, and signs nothing twice.
 
 Exit code 5: an approval or a second builder is missing; the message says how to continue.`
 
-const signExamples = `  sign setup.exe --key release --timestamp
-  sign dist --key release --timestamp --inside --wait --reason "release 1.4"
+const signExamples = `  sign setup.exe --key release
+  sign dist --key release --inside --wait --reason "release 1.4"
   sign contract.pdf --key document --field reason=Approved --out signed.pdf
   sign deed.pdf --key document --level B-LTA
   sign notes.txt --key release --format ssh --field namespace=file`
@@ -81,6 +82,7 @@ func SignCommand(s Server, defaultKey string) *cobra.Command {
 				return usage("give a FILE or a FOLDER; see %s --help", c.CommandPath())
 			}
 
+			w.noTimestamp = w.noTimestamp || c.Flags().Changed("timestamp") && !w.timestamp
 			w.paths, w.many = expandPatterns(args)
 			intoFolder := isFolder(w.out) || w.out != "" && os.IsPathSeparator(w.out[len(w.out)-1])
 			w.many = w.many || len(w.paths) > 1 || isFolder(w.paths[0]) || w.inside || intoFolder
@@ -94,7 +96,8 @@ func SignCommand(s Server, defaultKey string) *cobra.Command {
 	f := c.Flags()
 	f.StringVar(&w.key, "key", defaultKey, "name of the signing key")
 	f.StringVar(&w.format, "format", "auto", strings.Join(registry.Names(), ", ")+"; auto: detect from FILE")
-	f.BoolVar(&w.timestamp, "timestamp", false, "add a time-stamp (RFC 3161), so that the signature outlives the certificate")
+	f.BoolVar(&w.timestamp, "timestamp", false, "fail if the format or the CA cannot add a timestamp (RFC 3161)")
+	f.BoolVar(&w.noTimestamp, "no-timestamp", false, "add no timestamp; the signature then expires with the key's certificate")
 	f.StringVar(&level, "level", "",
 		"PAdES level of a PDF signature: B-B, B-T, B-LT (adds long-term validation data) or B-LTA (also time-stamps that data)")
 	f.BoolVar(&w.detached, "detached", false, "leave FILE unchanged and write a detached signature")
@@ -128,7 +131,19 @@ func (w *options) setLevel(text string) (err error) {
 	}
 
 	w.timestamp = w.timestamp || w.level.Stamped()
+	w.noTimestamp = w.noTimestamp || w.level == pdf.LevelB
+	if w.timestamp && w.noTimestamp {
+		return usage("--no-timestamp contradicts --timestamp and the levels above B-B")
+	}
 	return nil
+}
+
+// timestampChoice returns the member timestamp of a request.
+func (w options) timestampChoice() *bool {
+	if !w.timestamp && !w.noTimestamp {
+		return nil
+	}
+	return &w.timestamp
 }
 
 // setRequest reads --request. The request's time is the time of the signature, because some formats have it in what is signed.

@@ -120,7 +120,7 @@ func (s *session) signContent(ctx context.Context, p *release.Package) (map[[32]
 			}
 
 			made[i] = sig
-			return s.key.checkAnswer(*inner.Statement, sig.Signature, s.options.timestamp)
+			return s.checkAnswer(*inner.Statement, sig)
 		})
 	}
 	if err := cmp.Or(group.Wait(), ctx.Err(), cmp.Or(waits...)); err != nil {

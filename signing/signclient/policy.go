@@ -138,6 +138,7 @@ func (k *key) explain(w io.Writer) error {
 	say(p.Checked && p.Approval, "Those who approve must check the files, unless you send them to the server with --upload.")
 	say(p.Checked && !p.Approval && len(p.Builders) == 0, "The server must see each file: sign with --upload.")
 	say(len(lines) == 1, "Anyone with the permission may sign; there are no other conditions.")
+	say(k.NoTimestamps != "", "Signatures can lack a timestamp: %s", k.NoTimestamps)
 
 	for _, line := range lines {
 		if err := plaintext.Printf(w, "%s\n", line); err != nil {

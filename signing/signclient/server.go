@@ -102,7 +102,7 @@ func (k *key) recipe(w options) (release.Recipe, error) {
 		Detached: w.detached && w.format != "auto",
 		Replace:  w.replace,
 		Hash:     k.Hash,
-		Stamped:  w.timestamp || k.Policy.Stamp == "always",
+		Stamped:  w.timestamp || k.Policy.Stamp == "always" || !w.noTimestamp && len(k.Timestamps) > 0,
 	}
 
 	r.OpenPGPKeyIDs = openpgp.KeyIDs([]byte(k.OpenPGP))

@@ -1,12 +1,15 @@
 package signclient
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,6 +21,7 @@ import (
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile/userfile"
 	"chancery/signing/release"
+	"chancery/signing/signapi"
 )
 
 // session is one run of the command sign. Its files are signed concurrently, and only the stages between them change it.
@@ -34,6 +38,8 @@ type session struct {
 	stage   int                // see [session.stagesOf]
 	release string             // ID of the approved request under which files are signed now, or ""
 	flights singleflight.Group // files with the same content share one call
+
+	unstamped sync.Once // the warning of missing timestamps
 }
 
 // job is a file to be signed.
@@ -282,6 +288,26 @@ func unsignedNotice(f *os.File, w options) string {
 	return ""
 }
 
+// checkAnswer verifies a signature with its timestamp, and warns if it lacks a timestamp that it could carry.
+func (s *session) checkAnswer(statement formats.Statement, sig *signapi.Signature) error {
+	w := s.options
+	hasDefaultStamp := sig.Timestamped && slices.Contains(s.key.Timestamps, statement.Format)
+	if err := s.key.checkAnswer(statement, sig.Signature, w.timestamp || hasDefaultStamp); err != nil {
+		return err
+	}
+
+	frame, err := registry.ByName(statement.Format).Frame(statement)
+	if err != nil {
+		return err
+	}
+	_, hasPlace := frame.(*formats.CMS)
+	if hasPlace && !sig.Timestamped && !w.noTimestamp && s.key.Policy.Stamp != "never" {
+		why := cmp.Or(s.key.NoTimestamps, "it was made or approved without one")
+		s.unstamped.Do(func() { s.warn("the signature has no timestamp, and expires with the key's certificate: %s", why) })
+	}
+	return nil
+}
+
 // finish gets the signature of a prepared file, and writes the result.
 func (s *session) finish(ctx context.Context, f *source, t *target, out userfile.Output) (result, error) {
 	if t.notice != "" {
@@ -302,7 +328,7 @@ func (s *session) finish(ctx context.Context, f *source, t *target, out userfile
 
 	// The file is written only once its signature is known to be good.
 	t.signature = sig.Signature
-	if err := s.key.checkAnswer(t.prepared.Statement(), sig.Signature, s.options.timestamp); err != nil {
+	if err := s.checkAnswer(t.prepared.Statement(), sig); err != nil {
 		return result{}, err
 	}
 

@@ -20,7 +20,7 @@ func (s *session) uploadsEachFile() bool { return s.options.upload && !s.key.Pol
 
 // upload has the server derive the statements of a file for itself.
 func (s *session) upload(ctx context.Context, recipe release.Recipe, described release.File, content *os.File) error {
-	request := signapi.CheckRequest{Timestamp: s.options.timestamp, Release: s.release, Recipe: recipe, File: described}
+	request := signapi.CheckRequest{Timestamp: s.options.timestampChoice(), Release: s.release, Recipe: recipe, File: described}
 
 	// The form is written around the file, which is never held in memory. A buffer takes whatever is written to it.
 	var frame bytes.Buffer

@@ -307,7 +307,7 @@ func TestApproversCheckARelease(whole *testing.T) {
 	})
 
 	t.Step("the approval is for nothing else, and for nobody else", func() {
-		ask := signapi.Request{Key: "release", Timestamp: true, Release: id, Statement: lie(t, filepath.Join(copies, "s0.ps1"))}
+		ask := signapi.Request{Key: "release", Timestamp: new(true), Release: id, Statement: lie(t, filepath.Join(copies, "s0.ps1"))}
 		_, answer := s.post("build-a", "/api/v1/sign/attributes", ask)
 		expect.Contains(t, "another digest", answer, "was not approved")
 

@@ -311,7 +311,7 @@ func TestKeysInTheBrowser(t *testing.T) {
 	s.Command(0, "verify", downloaded(d, "契約 1.pdf"))
 	s.Decided("key", "create", "tsa", "--purpose", "timestamp")
 	d.Open("sign")
-	d.Do(choose("notes.txt", "text"), browse.Click("#timestamp"), browse.Click("#do-sign"), browse.Shown("#detached"))
+	d.Do(choose("notes.txt", "text"), browse.Click("#do-sign"), browse.Shown("#detached"))
 	beside := filepath.Dir(downloaded(d, "notes.txt.p7s"))
 	write(t, beside, "notes.txt", []byte("text"))
 	s.Command(0, "verify", filepath.Join(beside, "notes.txt"))

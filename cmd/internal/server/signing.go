@@ -29,7 +29,7 @@ func (s *servingCA) buildSigning(context.Context) (servedFeature, error) {
 	s.files = signing.New(signing.Config{
 		Keys: s.hsm, CA: s.authority, Validator: s.crls, Ledger: s.ledger, Storage: s.db.Signing(),
 		Policy: schedules.Policy, Schedules: schedules, Users: s.db.Users(), Blocked: s.authority.Inventory.BlockedKey,
-		Stamps: stamps, CheckClock: tsa.CheckClock,
+		Stamps: stamps, CheckClock: tsa.CheckClock, StampCertificate: tsa.Certificate,
 		Spool: signing.NewSpool(s.cfg.Signing.Spool, s.cfg.Signing.MaxFileBytes()), API: s.cfg.PublicURL,
 	})
 
@@ -76,8 +76,11 @@ func (s *openCA) stamping() (*signing.Authority, signing.Stamping, error) {
 	return own, signing.Stamping{Own: own, Client: s.outbound.stamps.Client(20 * time.Second)}, nil
 }
 
-// synchronized asks the kernel whether a time service is synchronizing the clock (adjtimex(2)).
-func synchronized() error {
+// synchronized returns why the clock is unreliable, or nil.
+var synchronized = askKernelAboutClock
+
+// askKernelAboutClock asks whether a time service is synchronizing the clock (adjtimex(2)).
+func askKernelAboutClock() error {
 	var t unix.Timex
 	state, err := unix.Adjtimex(&t)
 	if err != nil {

@@ -28,7 +28,7 @@ spec:
       description: What approvers read
       default: $CI_COMMIT_REF_NAME by $GITLAB_USER_LOGIN
     timestamp:
-      description: Add timestamps
+      description: Add timestamps wherever the format allows
       type: boolean
       default: true
     wait:
@@ -155,7 +155,9 @@ $[[ inputs.job-name ]]:
       set -f
       for switch in $(printf '%s' "$SIGN_SWITCHES" | tr '[:upper:]' '[:lower:]'); do
         case $switch in
-        timestamp=true | wait=true | inside=true | replace=true | upload=true) set -- "$@" "--${switch%=*}" ;;
+        timestamp=true) ;; # the client adds one wherever the format allows
+        timestamp=false) set -- "$@" --no-timestamp ;;
+        wait=true | inside=true | replace=true | upload=true) set -- "$@" "--${switch%=*}" ;;
         *=false) ;;
         *) fail "$switch: this input must be true or false" ;;
         esac

@@ -94,6 +94,12 @@ func (h *Handlers) newKey(w http.ResponseWriter, r *kit.Request) error {
 }
 
 func (h *Handlers) draftKey(w http.ResponseWriter, r *kit.Request, p admin.KeyParameters) error {
+	p.WithTimestampKey = keys.BringsTimestampKey(p, h.Cluster.Keys())
+	var acts []string
+	for _, key := range p.Keys() {
+		acts = append(acts, quorum.GenerateKeyAct(key.Name, key.Purpose, key.Algorithm, nil))
+	}
+
 	j, err := json.Marshal(p, json.Deterministic(true))
 	if err != nil {
 		return kit.InvalidRequest(err)
@@ -102,6 +108,5 @@ func (h *Handlers) draftKey(w http.ResponseWriter, r *kit.Request, p admin.KeyPa
 	if err != nil {
 		return kit.InvalidRequest(err)
 	}
-	return h.Drafts.ShowEncoded(w, r, "keys", admin.GenerateKey,
-		[]string{quorum.GenerateKeyAct(p.Name, p.Purpose, p.Algorithm, nil)}, parameters)
+	return h.Drafts.ShowEncoded(w, r, "keys", admin.GenerateKey, acts, parameters)
 }

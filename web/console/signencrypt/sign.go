@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"chancery/api/rbac"
-	"chancery/audit"
 	"chancery/formats/pdf"
 	"chancery/hsmstore"
 	"chancery/internal/refusal"
@@ -24,9 +23,10 @@ const defaultKey = "document"
 
 type signData struct {
 	Keys      []kit.Choice
-	Stamps    bool          // this CA has a key for timestamps
-	Stopped   kit.Untrusted // why the key that was asked for is not offered
-	Elsewhere []kit.Snippet // the commands for keys whose signatures an upload cannot wait for
+	Stamps    bool            // some key gives timestamps
+	Unstamped []kit.Untrusted // why the others give none
+	Stopped   kit.Untrusted   // why the key that was asked for is not offered
+	Elsewhere []kit.Snippet   // the commands for keys whose signatures an upload cannot wait for
 
 	MaxFont, MaxPicture int
 }
@@ -61,15 +61,16 @@ func (h *Handlers) showSign(w http.ResponseWriter, r *kit.Request, status int, v
 			d.Elsewhere = append(d.Elsewhere, v.Site.Shell.SignClient("sign FILE --key "+kit.ShellQuote(k.Name)+" --wait"))
 		default:
 			names = append(names, k.Name)
+			d.Stamps = d.Stamps || len(k.Timestamps) > 0
+			if !k.NoTimestamps.IsZero() {
+				why := r.Lang.Text("sign.unstamped", kit.Untrusted(k.Name), kit.Untrusted(r.Lang.Phrase(k.NoTimestamps)))
+				d.Unstamped = append(d.Unstamped, kit.Untrusted(why))
+			}
 		}
 	}
 
-	stamps := func(k hsmstore.KeyInfo) bool {
-		return k.Purpose == audit.PurposeTimestamp && k.State == hsmstore.KeyUsable
-	}
 	chosen = cmp.Or(chosen, defaultKey)
 	d.Keys = kit.Choices(names, chosen)
-	d.Stamps = slices.ContainsFunc(h.Cluster.Keys(), stamps)
 	listed := slices.ContainsFunc(all, func(k signing.KeyView) bool { return k.Name == chosen })
 	if !listed && !v.Posted && v.MayOn(rbac.SignDocuments, rbac.Resource{Key: chosen}) {
 		_, err := h.Signer.Show(r.Context(), chosen) // any other error leaves the keys that are listed
@@ -83,14 +84,15 @@ func (h *Handlers) showSign(w http.ResponseWriter, r *kit.Request, status int, v
 
 // sign is POST /console/sign. It answers with the signed file, or with the signature if that is a file of its own.
 func (h *Handlers) sign(w http.ResponseWriter, r *kit.Request) error {
-	form, err := kit.ReadUpload(w, r, maxBeforeFile, slices.Concat([]string{"key", "timestamp", "detached"}, pdfFields, pdfAttachments)...)
+	parts := slices.Concat([]string{"key", "no_timestamp", "detached"}, pdfFields, pdfAttachments)
+	form, err := kit.ReadUpload(w, r, maxBeforeFile, parts...)
 	if err != nil {
 		return err
 	}
 
 	key, name := string(form.Parts["key"]), form.File.Name
-	_, stamp := form.Parts["timestamp"]
-	order, err := signing.Order{Key: key, Stamp: stamp}.For(r.Caller())
+	_, declined := form.Parts["no_timestamp"]
+	order, err := signing.Order{Key: key, NoStamp: declined}.For(r.Caller())
 	if err != nil {
 		return err
 	}
@@ -135,7 +137,10 @@ func (h *Handlers) sign(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	switch {
-	case errors.Is(err, signing.ErrNoStamps), errors.Is(err, signing.ErrStamping), errors.Is(err, signing.ErrClock):
+	case errors.Is(err, signing.ErrClock):
+		r.Site.Log.Warn("no timestamp for a signature", "id", r.ID, "err", err)
+		return refuse(r.Lang.Text("sign.noClock"))
+	case errors.Is(err, signing.ErrNoStamps), errors.Is(err, signing.ErrStamping):
 		r.Site.Log.Warn("no timestamp for a signature", "id", r.ID, "err", err)
 		return refuse(r.Lang.Text("sign.noTimestamp"))
 	case errors.Is(err, signing.ErrNoKey), errors.Is(err, hsmstore.ErrNoKey):

@@ -32,7 +32,7 @@ type Releases interface {
 }
 
 func (s *Signing) askForRelease(ctx context.Context, c web.Context, body signapi.ReleaseRequest) (none signapi.Pending, _ error) {
-	o, err := s.order(c, signing.Order{Key: body.Key, Stamp: body.Timestamp})
+	o, err := s.order(c, signing.Order{Key: body.Key}.WithTimestamp(body.Timestamp))
 	if err != nil {
 		return none, err
 	}
@@ -161,7 +161,7 @@ func (s *Signing) checkUpload(c web.Context) error {
 	if err != nil {
 		return err
 	}
-	o.Stamp = request.Timestamp
+	o = o.WithTimestamp(request.Timestamp)
 
 	ctx, cancel := web.DetachSlow(c)
 	defer cancel()

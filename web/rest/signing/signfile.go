@@ -98,6 +98,7 @@ func readFileOrder(c web.Context) (o signing.FileOrder, name string, err error) 
 			if o.Stamp, err = strconv.ParseBool(values[0]); err != nil {
 				err = problem.New(problem.BadParameter, "timestamp must be true or false").At("", key)
 			}
+			o.NoStamp = !o.Stamp
 		case key == "replace":
 			if o.Replace, err = strconv.ParseBool(values[0]); err != nil {
 				err = problem.New(problem.BadParameter, "replace must be true or false").At("", key)

@@ -62,7 +62,7 @@ func (s *Signing) Routes(site web.Site) []web.Route {
 }
 
 func (s *Signing) signAttributes(ctx context.Context, c web.Context, body signapi.Request) error {
-	o, err := s.order(c, signing.Order{Key: body.Key, Statement: body.Statement, Stamp: body.Timestamp, Checked: body.Checked})
+	o, err := s.order(c, signing.Order{Key: body.Key, Statement: body.Statement, Checked: body.Checked}.WithTimestamp(body.Timestamp))
 	if err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func (s *Signing) signBatched(ctx context.Context, c web.Context, body signapi.B
 
 // signCMS handles [signapi.SignCMS], the short form for documents: a SHA-256 in, a CMS out.
 func (s *Signing) signCMS(ctx context.Context, c web.Context, body signapi.CMSRequest) (none signapi.CMS, _ error) {
-	o, err := s.order(c, signing.Order{Key: body.Key})
+	o, err := s.order(c, signing.Order{Key: body.Key}.WithTimestamp(body.Timestamp))
 	if err != nil {
 		return none, err
 	}
@@ -339,5 +339,8 @@ func signingKeyOf(v signing.KeyView) (signapi.Key, error) {
 		Policy:    policy,
 		Chain:     web.PEMText(v.Chain...),
 		Witnessed: v.Witnessed,
+
+		Timestamps:   v.Timestamps,
+		NoTimestamps: v.NoTimestamps.String(),
 	}, nil
 }

@@ -3,6 +3,7 @@ package key
 
 import (
 	"cmp"
+	"context"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
@@ -187,7 +188,28 @@ func (o *creation) run(c *cobra.Command, args []string) error {
 		}
 	}
 
+	if err := o.addTimestampKey(c.Context()); err != nil {
+		return err
+	}
 	return o.Run(c, admin.GenerateKey, o.key)
+}
+
+// addTimestampKey completes the request before an officer signs it.
+func (o *creation) addTimestampKey(ctx context.Context) error {
+	if !keys.BringsTimestampKey(o.key, nil) {
+		return nil
+	}
+	list, err := o.API.Get(ctx, hsmapi.ListKeys)
+	if err != nil {
+		return err
+	}
+
+	var all []hsmstore.KeyInfo
+	for _, k := range list.Keys {
+		all = append(all, hsmstore.KeyInfo{Name: k.Name, Purpose: purposes().Named(k.Purpose).ID, State: k.State})
+	}
+	o.key.WithTimestampKey = keys.BringsTimestampKey(o.key, all)
+	return nil
 }
 
 func keyListCommand() *cobra.Command {
