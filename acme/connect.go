@@ -26,7 +26,7 @@ func template() connect.Template {
 	return connect.Template{
 		Use: "acme", Place: 5, Gives: connect.Secret, PolicyKind: PolicyKind, Example: "web", SecretAct: accountKeyAct,
 		Describe:    describeOffer,
-		DefaultName: defaultName,
+		DefaultName: defaultName, CertifiesDomains: true,
 	}
 }
 

@@ -54,7 +54,7 @@ func (p *Provisioner) Route(profile *certprofile.Profile, find ca.RouteFinder) (
 
 	all := append([]*certprofile.Constraints{&profile.Names.Constraints, route.NameLimits}, route.Constraints...)
 	if route.NameLimits != nil && !p.Names.anyAllowed(profile.Names.Kinds, all) {
-		return route.Issuer, errors.New("the policy server/names allows none of the provisioner's names")
+		return route.Issuer, errors.New("the policy server/names allows none of the provisioner's names; see chancery names add")
 	}
 	return route.Issuer, nil
 }

@@ -84,8 +84,8 @@ func (l NameLimits) check(p *certprofile.Profile, names []san.Name) error {
 		return nil
 	}
 
-	refused := refusal.New(refusal.BadName, "csr.subjectAltName", "the policy server/names does not allow the name %q",
-		refusal.Clip(foreign.Value))
+	refused := refusal.New(refusal.BadName, "csr.subjectAltName",
+		"the policy server/names does not allow the name %q; officers can allow it: %s", refusal.Clip(foreign.Value), CommandToAdd(foreign))
 	refused.Subject = foreign
 	return refused
 }
@@ -97,7 +97,7 @@ func (l NameLimits) CheckWithProfile(p *certprofile.Profile, names []san.Name) e
 }
 
 // ErrNoNameLeft means that the limits stop every request with a profile.
-var ErrNoNameLeft = errors.New("the policy server/names allows none of the profile's names")
+var ErrNoNameLeft = errors.New("the policy server/names allows none of the profile's names; see chancery names add")
 
 // Restrict returns a finder whose routes have the limits too. It adds the error [ErrNoNameLeft].
 func (l NameLimits) Restrict(find RouteFinder) RouteFinder {

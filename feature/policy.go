@@ -54,6 +54,16 @@ type PolicyKind struct {
 	Example string
 	// Form lists the members that the console has fields for. Without any, a document is edited as text.
 	Form []Field
+	// Forms replaces Form for the documents of some names, which have other members.
+	Forms map[string][]Field
+}
+
+// Named returns the kind with the form of one document.
+func (k PolicyKind) Named(name string) PolicyKind {
+	if form, has := k.Forms[name]; has {
+		k.Form = form
+	}
+	return k
 }
 
 // EndsAccess reports whether a change takes away the access of a policy's clients.

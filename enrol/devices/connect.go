@@ -24,7 +24,7 @@ const Use connect.Use = "devices"
 func template() connect.Template {
 	return connect.Template{
 		Use: Use, Place: 7, Gives: connect.NoCredential, PolicyKind: PolicyKind, Title: "devices",
-		Describe: describeOffer, Outline: outline, Lines: invitationLines,
+		Describe: describeOffer, Outline: outline, Lines: invitationLines, CertifiesDomains: true,
 		Traces: func(p connect.Parameters) connect.Traces {
 			return connect.Traces{
 				Requesters: []string{"est:" + p.Name + "/", "scep:" + p.Name + "/"},

@@ -36,7 +36,7 @@ var dnsLabel = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 func template() connect.Template {
 	return connect.Template{
 		Use: "kubernetes", Place: 6, Gives: connect.PodLogin, PolicyKind: PolicyKind, Example: "k8s",
-		Describe: describeOffer, Lines: issuerLines,
+		Describe: describeOffer, Lines: issuerLines, CertifiesDomains: true,
 		Traces: func(p connect.Parameters) connect.Traces {
 			return connect.Traces{Requesters: []string{podsOf(p.Options)}, Paths: []string{"/auth/" + p.Name + "/login/"}}
 		},

@@ -28,6 +28,9 @@ type Template struct {
 	// TakesApproval is set if the policy of the key can make each use wait for approval.
 	TakesApproval bool
 
+	// CertifiesDomains is set if clients get X.509 certificates for the domains, which the policy server/names must therefore allow.
+	CertifiesDomains bool
+
 	// These are for a use that gives a [Token] or a [Login].
 	Roles       []rbac.Role // the roles that the service account gets for the key
 	Purposes    []string    // the purposes that the key may have; the first is the default

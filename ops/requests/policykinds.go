@@ -69,6 +69,7 @@ func PolicyKinds(features feature.List) feature.PolicyKinds {
 		Implied: always,
 		Example: `{}`,
 		Form:    []feature.Field{{Path: "issuer", Control: feature.OneLine, Values: "issuing", Templates: feature.IssuerNames}},
+		Forms:   map[string][]feature.Field{ca.NamesDocument: {{Path: "permit", Control: feature.Lines, Values: "dns:example.internal"}}},
 	}
 
 	// Only a rotation writes the schedule of a key, so it has neither a folder nor pages.

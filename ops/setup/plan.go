@@ -10,6 +10,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/policy"
+	"chancery/ca"
 	"chancery/feature/connect"
 	"chancery/hsmstore"
 	"chancery/hsmstore/versions"
@@ -51,10 +52,32 @@ func (s *Service) Plan(ctx context.Context, requester string, w connect.Options)
 		err = s.handler(p.Use).Plan(ctx, p)
 	}
 
+	// The list of names is the cause to report, even if the feature has already refused its consequence.
+	if outside := checkDomains(p, w.Domains); outside != nil {
+		return p.Parameters, outside
+	}
 	if err == nil && p.Template.GivesSecret() {
 		err = s.checkNeverUsed(ctx, p)
 	}
 	return p.Parameters, err
+}
+
+// checkDomains refuses domains and networks for which this CA certifies nothing, or only a part. Other entries are left to the feature.
+func checkDomains(p *connect.Plan, domains []string) error {
+	if !p.Template.CertifiesDomains {
+		return nil
+	}
+
+	limits := ca.NameLimitsIn(p.InForce)
+	outside := slices.DeleteFunc(connect.Domains(domains...), func(entry string) bool {
+		wider, err := limits.With([]string{entry})
+		return limits.Covers(entry) || err != nil || !wider.Covers(entry)
+	})
+	if len(outside) == 0 {
+		return nil
+	}
+	return connect.Refuse("domains", "the policy server/names does not allow %s; first run %s",
+		strings.Join(outside, ", "), ca.AddNamesCommand+" "+strings.Join(outside, " "))
 }
 
 // checkNeverUsed refuses the name of a retired provisioner. Its accounts are still stored, and would get the access of the new one.

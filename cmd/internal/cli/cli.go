@@ -34,7 +34,7 @@ import (
 var Groups = []cmdline.Group{
 	{Title: "Start here", Names: "dev login status connect docs", First: "dev login status connect docs"},
 	{Title: "Keys, encryption and signing", Names: "key encrypt decrypt reencrypt encryption sign verify", First: "key encrypt sign"},
-	{Title: "Certificates", Names: "cert ca profile acme enrol ssh bootstrap algorithms", First: "cert ca"},
+	{Title: "Certificates", Names: "cert ca names profile acme enrol ssh bootstrap algorithms", First: "cert ca"},
 	{
 		Title: "Approvals and access", Names: "approve policy apply people service-account workload trace whoami context logins logout",
 		First: "approve policy people",
@@ -65,7 +65,7 @@ func addPortableCommands(root *cobra.Command) {
 	root.AddCommand(
 		officer.Command(), workloads.Command(), serviceaccounts.Command(), approve.Command(), trace.Command(),
 		hsms.Command(), key.Command(), cert.Command(), connect.Command(), acme.Command(), devices.Command(), ssh.Command(),
-		policies.Command(), policies.ApplyCommand(), ceremony.Command(), ca.Command(), bootstrap.Command(),
+		policies.Command(), policies.ApplyCommand(), policies.NamesCommand(), ceremony.Command(), ca.Command(), bootstrap.Command(),
 		status.Command(), status.AlgorithmsCommand(), status.NotificationsCommand(), audit.Command(auditDatabase), backup.Command(),
 		docs.Command(), signing.SignCommand(), signing.VerifyCommand(), policyGroup,
 		encryption.EncryptCommand(), encryption.DecryptCommand(), encryption.ReencryptCommand(), encryption.Command(),

@@ -158,6 +158,7 @@ func (h *Handlers) showEditor(w http.ResponseWriter, r *kit.Request, status int,
 		return err
 	}
 
+	kind = kind.Named(d.Name)
 	object := parseObject(d.Text)
 	d.Known = len(found) > 0
 	d.HasForm = len(kind.Form) > 0
@@ -189,7 +190,7 @@ func (h *Handlers) readEditor(r *kit.Request) editData {
 		Reason: r.Fields.Get("reason"),
 	}
 	if r.Fields.Get("view") == "form" {
-		d.Text = applyForm(h.kind(r.PathValue("kind")), d.Text, r.Fields)
+		d.Text = applyForm(h.kind(r.PathValue("kind")).Named(r.PathValue("name")), d.Text, r.Fields)
 	}
 	d.AsForm = cmp.Or(r.Fields.Get("show"), r.Fields.Get("view")) == "form"
 	return d

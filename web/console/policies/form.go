@@ -54,6 +54,9 @@ func editorFields(kinds feature.PolicyKinds) (single, lists []string) {
 	var members []member
 	for _, kind := range kinds {
 		members = append(members, membersOf(kind)...)
+		for name := range kind.Forms {
+			members = append(members, membersOf(kind.Named(name))...)
+		}
 		for _, l := range roleListsOf(kind) {
 			members = append(members, l.members("*")...)
 			single = append(single, l.prefix("*")+"name", l.prefix("*")+"remove")

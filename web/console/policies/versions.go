@@ -175,7 +175,7 @@ func (h *Handlers) policyPage(w http.ResponseWriter, r *kit.Request) error {
 
 	d.Shown = d.Versions[at]
 	d.Empty = len(parseObject(string(d.Text))) == 0
-	d.More = kind != ca.ProfilePolicy && applyForm(declared, string(d.Text), nil) != "{}"
+	d.More = kind != ca.ProfilePolicy && applyForm(declared.Named(name), string(d.Text), nil) != "{}"
 	if !isOff {
 		d.Edit = urls.Policies.EditVersion(kind, name, d.Shown.Version)
 		d.Activate = !d.Active
