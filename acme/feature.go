@@ -1,6 +1,9 @@
 package acme
 
 import (
+	"context"
+
+	"chancery/admin/policy"
 	"chancery/feature"
 	"chancery/feature/connect"
 )
@@ -38,6 +41,7 @@ func (s *Server) Running() feature.Running {
 		Loops:    []feature.Loop{s.Run},
 		Policies: feature.Reviewer{Check: s.checkPolicies, Warn: s.warnOfPolicies},
 		Health:   s.healthCheck(),
+		Fixes:    func(_ context.Context, set *policy.Set) ([]feature.Fix, error) { return fixesOf(set, s.cfg.Names), nil },
 		Connect: connect.Handler{
 			Plan: s.Office.planConnection, Give: s.Office.giveAccountKey, Collect: s.Office.collectAccountKey, Arrival: s.Office.arrival,
 		},

@@ -73,6 +73,8 @@ type Running struct {
 	Connect connect.Handler
 	// Tracer finds what descends from a leaked credential, also while the feature is off.
 	Tracer lineage.Tracer
+	// Fixes lists what the server requests by itself for this feature; it may be nil.
+	Fixes Fixes
 	// Health is its part in the report of the server's health.
 	Health healthcheck.Check
 }

@@ -26,6 +26,7 @@ func (s *Signer) Running() feature.Running {
 	return feature.Running{
 		Name:   feature.Signing,
 		Health: s.healthCheck(),
+		Fixes:  s.fixes,
 		Actions: map[string]admin.Action{
 			SignFile.Name: SignFile.Bind(request.Handler[Order]{Terms: orderTerms, Execute: s.signGranted}),
 			SignRelease.Name: SignRelease.Bind(request.Handler[admin.ReleaseParameters]{

@@ -71,6 +71,8 @@ type Storage interface {
 	SignatureEntry(ctx context.Context, value []byte) (uint64, error)
 	// Signatures lists the signatures below a done leaf (0: all), newest first.
 	Signatures(ctx context.Context, before uint64, limit int) ([]Made, error)
+	// Unstamped counts, by key, the signatures of the [StampableFormats] that have no timestamp. It reads all signatures.
+	Unstamped(ctx context.Context) ([]Unstamped, error)
 	// Checks lists who has checked a subject, oldest first.
 	Checks(ctx context.Context, subject [32]byte) ([]Check, error)
 	// Mismatches returns what [PutMismatches] has stored, without the names of the files.

@@ -5,13 +5,16 @@ package preupgrade
 import (
 	"context"
 	"database/sql"
+	"encoding/json/v2"
 	"fmt"
 	"io/fs"
 	"time"
 
 	"chancery/audit"
 	"chancery/dbstore"
+	signatures "chancery/dbstore/signing"
 	"chancery/migrations"
+	"chancery/signing"
 )
 
 // Facts describe a database.
@@ -23,6 +26,10 @@ type Facts struct {
 	ExternalKeys bool // ACME has external account keys that are not revoked
 	Accounts     []Account
 	Renewals     int // unexpired certificates that have renewed themselves at the API
+
+	SharedNames        bool // an ACME provisioner has names behind an external account key, and does not reserve them
+	UncheckedApprovals bool // a signing policy needs approval, and omits checked
+	Unstamped          []signing.Unstamped
 }
 
 // Account is a credential of a service account that has not expired and is not revoked.
@@ -57,17 +64,40 @@ func Read(ctx context.Context, db *dbstore.DB) (f Facts, err error) {
 	f.Policies = map[string]bool{}
 	err = db.Each(ctx, func(rows *sql.Rows) error {
 		var kind, name string
-		err := rows.Scan(&kind, &name)
+		var document []byte
+		err := rows.Scan(&kind, &name, &document)
+		f.notePolicy(kind, document)
 		f.Policies[kind] = true
 		f.Policies[kind+"/"+name] = true
 		return err
-	}, "SELECT kind, name FROM policy WHERE state = 'active'")
+	}, "SELECT kind, name, document FROM policy WHERE state = 'active'")
 	if err != nil {
+		return f, err
+	}
+
+	if f.Unstamped, err = signatures.NewReader(db).Unstamped(ctx); err != nil {
 		return f, err
 	}
 
 	f.Accounts, err = readAccounts(ctx, db)
 	return f, err
+}
+
+// notePolicy looks for members that earlier releases did not write.
+func (f *Facts) notePolicy(kind string, document []byte) {
+	var members map[string]any
+	if json.Unmarshal(document, &members) != nil {
+		return
+	}
+
+	switch kind {
+	case "provisioner":
+		isGuarded := members["external_account_required"] == true && members["names"] != nil
+		f.SharedNames = f.SharedNames || isGuarded && members["exclusive"] == nil
+	case signing.PolicyKind:
+		needsApproval := members["approval"] == true || members["approvers"] != nil
+		f.UncheckedApprovals = f.UncheckedApprovals || needsApproval && members["checked"] == nil
+	}
 }
 
 func readAccounts(ctx context.Context, db *dbstore.DB) (all []Account, err error) {

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 	"time"
 
 	"chancery/audit"
@@ -138,6 +139,42 @@ func (s *Reader) SignatureEntry(ctx context.Context, value []byte) (uint64, erro
 		"SELECT done FROM document_signature WHERE substr(cms, length(cms) - 31) = ? AND cms = ? ORDER BY done LIMIT 1",
 		value[len(value)-tail:], value).Scan(&done))
 	return uint64(done), err
+}
+
+// Unstamped implements [signing.Storage]. Its queries run on the schema of every release.
+func (s *Reader) Unstamped(ctx context.Context) (all []signing.Unstamped, err error) {
+	var formats []any
+	for _, format := range signing.StampableFormats() {
+		formats = append(formats, format)
+	}
+	query := `SELECT u.key_name, u.signatures, oldest.chain, newest.chain
+		FROM (SELECT key_name, count(*) AS signatures, min(done) AS first_done, max(done) AS last_done FROM document_signature
+			WHERE stamped = 0 AND format IN (?` + strings.Repeat(", ?", len(formats)-1) + `) GROUP BY key_name) AS u
+		JOIN document_signature AS oldest ON oldest.done = u.first_done
+		JOIN document_signature AS newest ON newest.done = u.last_done ORDER BY u.key_name`
+
+	err = s.db.Each(ctx, func(rows *sql.Rows) error {
+		var u signing.Unstamped
+		var oldest, newest []byte
+		if err := rows.Scan(&u.Key, &u.Signatures, &oldest, &newest); err != nil {
+			return err
+		}
+
+		u.First = expiryOf(oldest)
+		u.Last = expiryOf(newest)
+		all = append(all, u)
+		return nil
+	}, query, formats...)
+	return all, err
+}
+
+// expiryOf returns when the first certificate of a stored chain expires, or zero if there is none.
+func expiryOf(chain []byte) time.Time {
+	certs, err := certfile.ParseAll(chain)
+	if err != nil || len(certs) == 0 {
+		return time.Time{}
+	}
+	return certs[0].NotAfter
 }
 
 // Signatures implements [signing.Storage].

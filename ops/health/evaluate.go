@@ -30,7 +30,7 @@ func Evaluate(f *Facts) *Report {
 		server.readiness, server.signer, server.alarms, server.damagedTables, server.witnesses,
 		server.clock, server.disks, server.hsms, server.moduleWarnings, server.settings,
 		issuers.issuance, issuers.unusableIssuers, issuers.issuerEnds, issuers.subordinateEnds,
-		issuers.successors, issuers.unfinishedRotations,
+		issuers.successors, issuers.unfinishedRotations, j.fixes,
 		revocation.crls, revocation.responders, revocation.deliveries, revocation.escaped,
 		keys.quotas, keys.keys, features.addAllDeclared, keys.rotations,
 		backups.recoveryLosses, backups.restore, backups.archive,

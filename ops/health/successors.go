@@ -121,6 +121,31 @@ func (e issuerChecks) successors() {
 	}
 }
 
+// fixes reports the weaknesses that need a decision of the officers.
+func (e *evaluation) fixes() {
+	for _, n := range e.Needs {
+		if n.Fix == nil {
+			continue
+		}
+
+		f := healthcheck.Finding{
+			Kind: n.Fix.Kind, Severity: healthcheck.Warning, Subject: n.Fix.Subject, Text: n.Fix.Text, Remedy: n.Fix.Remedy,
+		}
+		switch {
+		case n.Request != "":
+			f.Text = phrase.Of("%s; the server has requested a fix", f.Text)
+			f.Remedy = e.waitingRequest(func(other successors.Need) bool { return other.Request == n.Request })
+		case n.Obstacle != "":
+			f.Text = phrase.Of("%s; no fix can be requested now: %s", f.Text, phrase.Message(n.Obstacle))
+		}
+
+		if n.Failure != "" {
+			f.Text = phrase.Of("%s; %s", f.Text, phrase.Of("the previous request failed: %s", n.Failure))
+		}
+		e.add(f)
+	}
+}
+
 func (e issuerChecks) unfinishedRotations() {
 	for _, i := range e.Issuers {
 		successor := e.Unfinished[i.Name]

@@ -1,9 +1,10 @@
 // Package successors prepares the requests that keep a CA alive (P13): for the successor of an issuer or root that nears its end,
-// and for the renewal of the credentials of programs. Officers only vote on them.
+// and for the renewal of the credentials of programs. It also requests each [feature.Fix]. Officers only vote on them.
 //
-// It stores nothing. What is wanted follows from the issuers, service accounts and policies, and is compared with the pending requests of
+// What is wanted follows from the issuers, service accounts and policies, and is compared with the pending requests of
 // [Requester]: a missing request is made, and a request that is outdated or that two nodes made at once is cancelled. A request that
-// expires is made again at once; a request that was rejected or cancelled, when it would have expired.
+// expires is made again at once; a request that was rejected or cancelled, when it would have expired. The request
+// for a fix is never made again once officers have declined it, which is all that this package stores.
 package successors
 
 import (
@@ -21,6 +22,7 @@ import (
 	"chancery/admin"
 	"chancery/admin/approvalterms"
 	"chancery/admin/quorum"
+	"chancery/feature"
 	"chancery/internal/refusal"
 	"chancery/ops/cas"
 )
@@ -28,15 +30,16 @@ import (
 // Requester is the requester of the requests that this package prepares. No person or service account can have that name.
 const Requester = "server"
 
-// Need is something that expires, and how far its request has come.
+// Need is something that expires, or a fix, and how far its request has come.
 type Need struct {
-	Issuer          string    // name; "": service accounts
-	ServiceAccounts []string  // names
-	Ends            time.Time // of the first that does
-	Request         string    // ID of the request that waits for the officers; "": there is none
-	Obstacle        string    // why there is none, or what it waits for besides votes
-	Approved        bool      // the request has its votes
-	Failure         string    // why the previous request failed, if it did within its lifetime
+	Fix             *feature.Fix // nil: something expires
+	Issuer          string       // name; "": service accounts, or a fix
+	ServiceAccounts []string     // names
+	Ends            time.Time    // of the first that does
+	Request         string       // ID of the request that waits for the officers; "": there is none
+	Obstacle        string       // why there is none, or what it waits for besides votes
+	Approved        bool         // the request has its votes
+	Failure         string       // why the previous request failed, if it did within its lifetime
 
 	action     string
 	parameters []byte // canonical; nil: it cannot be planned
@@ -47,15 +50,22 @@ type Service struct {
 	planner         cas.Planner
 	approvals       *admin.Approvals
 	serviceAccounts *admin.ServiceAccounts
+	fixes           Fixes
 	log             *slog.Logger
+
+	isRunning bool                  // fixes are not planned during the server's start, which they could delay
+	refused   map[string]refusedFix // by reason
 
 	needs atomic.Pointer[[]Need]
 	wake  chan struct{}
 }
 
 // New returns the service for an approvals service.
-func New(planner cas.Planner, approvals *admin.Approvals, serviceAccounts *admin.ServiceAccounts, log *slog.Logger) *Service {
-	return &Service{planner: planner, approvals: approvals, serviceAccounts: serviceAccounts, log: log, wake: make(chan struct{}, 1)}
+func New(planner cas.Planner, approvals *admin.Approvals, serviceAccounts *admin.ServiceAccounts, fixes Fixes, log *slog.Logger) *Service {
+	return &Service{
+		planner: planner, approvals: approvals, serviceAccounts: serviceAccounts, fixes: fixes, log: log,
+		refused: map[string]refusedFix{}, wake: make(chan struct{}, 1),
+	}
 }
 
 // Needs returns what the last check found.
@@ -85,6 +95,7 @@ var errBusy = errors.New("an approved request is being carried out")
 
 // Run checks until ctx is done.
 func (s *Service) Run(ctx context.Context) error {
+	s.isRunning = true
 	for {
 		pause := checkEvery
 		err := s.Check(ctx)
@@ -99,6 +110,7 @@ func (s *Service) Run(ctx context.Context) error {
 			return nil
 		case <-s.wake:
 			time.Sleep(busyPause) // the decision is about to be committed
+			clear(s.refused)
 		case <-time.After(pause):
 		}
 	}
@@ -116,6 +128,12 @@ func (s *Service) Check(ctx context.Context) error {
 		return err
 	}
 
+	fixes, err := s.findFixes(ctx)
+	if err != nil {
+		return err
+	}
+	needs = append(needs, fixes...)
+
 	if len(pending)+len(needs) > 0 {
 		running, err := s.own(ctx, admin.Approved)
 		if err != nil {
@@ -132,11 +150,11 @@ func (s *Service) Check(ctx context.Context) error {
 		}
 
 		at := slices.IndexFunc(needs, func(n Need) bool { return n.Request == "" && n.isMetBy(a) })
-		if at >= 0 {
+		if at >= 0 && !s.isOutdated(ctx, needs[at], a) {
 			needs[at].Request = a.ID
 			needs[at].Obstacle = a.WaitsFor.String()
 			needs[at].Approved = approvals(a) >= a.Quorum
-		} else if _, err := s.approvals.Cancel(ctx, a.ID, ""); err != nil && !refusal.Is(err, refusal.Closed) {
+		} else if _, err := s.approvals.Cancel(ctx, a.ID, whyWithdrawn(a)); err != nil && !refusal.Is(err, refusal.Closed) {
 			return err
 		}
 	}
@@ -149,6 +167,9 @@ func (s *Service) Check(ctx context.Context) error {
 		}
 	}
 
+	if needs, err = s.askForFixes(ctx, needs); err != nil {
+		return err
+	}
 	if err := s.noteFailures(ctx, needs); err != nil {
 		return err
 	}
@@ -168,7 +189,7 @@ func approvals(a *admin.Approval) (n int) {
 
 // noteFailures says why the same request failed before, so that officers fix the cause before they vote again.
 func (s *Service) noteFailures(ctx context.Context, needs []Need) error {
-	if len(needs) == 0 {
+	if !slices.ContainsFunc(needs, func(n Need) bool { return n.action != "" }) {
 		return nil
 	}
 	failed, err := s.own(ctx, admin.Failed)
@@ -185,6 +206,9 @@ func (s *Service) noteFailures(ctx context.Context, needs []Need) error {
 func (n Need) isMetBy(a *admin.Approval) bool {
 	if a.Asked.Action != n.action || !isCurrent(a) {
 		return false
+	}
+	if n.Fix != nil {
+		return n.isFixIn(a)
 	}
 	return n.action == admin.RenewServiceAccounts || bytes.Equal(approvalterms.Without(a.Parameters), n.parameters)
 }
@@ -265,8 +289,7 @@ func (s *Service) ask(ctx context.Context, n *Need) error {
 		}
 	}
 
-	ask := admin.Ask{Action: n.action, Parameters: n.parameters, Lifetime: quorum.MaxLifetime, Requester: Requester}
-	a, err := s.approvals.Propose(ctx, ask)
+	a, err := s.propose(ctx, n.action, n.parameters)
 	if r := refusal.As(err); r != nil {
 		n.Obstacle = r.Detail
 		return nil
@@ -280,6 +303,10 @@ func (s *Service) ask(ctx context.Context, n *Need) error {
 	s.log.Warn("a certificate or credential expires soon; a request to replace it is waiting for the officers",
 		"what", n.Issuer+strings.Join(n.ServiceAccounts, ", "), "ends", n.Ends, "id", a.ID)
 	return nil
+}
+
+func (s *Service) propose(ctx context.Context, action string, parameters []byte) (*admin.Approval, error) {
+	return s.approvals.Propose(ctx, admin.Ask{Action: action, Parameters: parameters, Lifetime: quorum.MaxLifetime, Requester: Requester})
 }
 
 // wasDeclinedIn reports whether a request that was not approved asked for all that is needed now.

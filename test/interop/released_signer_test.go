@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +14,7 @@ import (
 
 	"chancery/hsmstore/protocol/rates"
 	"chancery/test/fake/fakewitness"
+	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
@@ -95,6 +97,22 @@ func continueBehindSigner(whole *testing.T, archive string) {
 	t.Step("the approved release is signed without another vote", func() {
 		c.signRelease(0, "approved", "--request", c.facts.ApprovedRelease)
 		c.verifyRelease("approved")
+	})
+
+	t.Step("the server has requested a timestamp key, and signatures then get timestamps", func() {
+		type request struct{ ID, Action string }
+		isKeyRequest := func(r request) bool { return r.Action == "generate-key" }
+
+		var pending struct{ Approvals []request }
+		await.Until(t, "the server has made its request", func() bool {
+			c.Get("approvals?state=pending", &pending)
+			return slices.ContainsFunc(pending.Approvals, isKeyRequest)
+		})
+		id := pending.Approvals[slices.IndexFunc(pending.Approvals, isKeyRequest)].ID
+		c.Says(0, "release (", "approve", "show", id)
+
+		expect.Equal(t, "the request", c.Approve(id).State, "done")
+		c.Says(0, `"timestamped": true`, "sign", c.Write("notes.txt", "text"), "--json")
 	})
 
 	t.Step("the authenticated rows and the audit log verify, and the signer has refused nothing", func() {

@@ -147,7 +147,7 @@ func (s *servingCA) buildWatchers(ctx context.Context) {
 		Write: s.ledger.Write, Dial: s.outbound.endpoints.DialContext,
 	}
 
-	s.successors = successors.New(s.planner, s.approvals, s.serviceAccounts, s.log)
+	s.successors = successors.New(s.planner, s.approvals, s.serviceAccounts, s.fixes(), s.log)
 	if err := s.successors.Check(ctx); err != nil { // before the first client asks how things stand
 		s.log.Warn("requests for successors are not prepared yet", "err", err)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"chancery/audit"
 	"chancery/cmd/internal/config"
+	"chancery/signing"
 	"chancery/test/kit/expect"
 )
 
@@ -33,11 +34,12 @@ func TestOnlyLaterReleasesHaveSteps(t *testing.T) {
 
 func TestStepsDependOnWhatTheCAUses(t *testing.T) {
 	for step, use := range map[string]func(*check){
-		"build machines": func(c *check) { c.Purposes = map[audit.Purpose]bool{audit.PurposeCode: true} },
-		"server/names":   func(c *check) { c.Policies = map[string]bool{"server/names": true} },
-		"cert renew":     func(c *check) { c.Renewals = 1 },
-		"Stop all nodes": func(c *check) { c.cfg.Database = "postgres://db" },
-		"do not renew":   func(c *check) { c.ACMEAccounts = true },
+		"build machines":        func(c *check) { c.Purposes = map[audit.Purpose]bool{audit.PurposeCode: true} },
+		"its own signing limit": func(c *check) { c.Policies = map[string]bool{"server/names": true} },
+		"release (2, expiring":  func(c *check) { c.Unstamped = []signing.Unstamped{{Key: "release", Signatures: 2}} },
+		"cert renew":            func(c *check) { c.Renewals = 1 },
+		"Stop all nodes":        func(c *check) { c.cfg.Database = "postgres://db" },
+		"do not renew":          func(c *check) { c.ACMEAccounts = true },
 	} {
 		plan := stepsOf(281, use)
 		steps := append(plan.Before, plan.After...)
