@@ -77,7 +77,6 @@ func BenchmarkSignRelease(b *testing.B) {
 	s.Overlay("signing:\n  tsa_rate: 1000000\n")
 	s.Start()
 	s.Decided("key", "create", "release", "--purpose", "code", "--algorithm", "RSA-3072")
-	s.Decided("key", "create", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
 
 	key, cert := s.TempFile("key.pem", ""), s.TempFile("cert.pem", "")
 	program.Must(b, nil, "openssl", "req", "-x509", "-newkey", "rsa:3072", "-nodes", "-subj", "/CN=Loop", "-keyout", key, "-out", cert)

@@ -27,7 +27,6 @@ func BenchmarkSigning(b *testing.B) {
 	s.Profiled()
 	s.Start()
 	cryptography := bareCryptography(b)
-	s.Decided("key", "create", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
 
 	client, token := s.Client(), s.Token()
 	for _, algorithm := range []string{"RSA-3072", "P-256"} {

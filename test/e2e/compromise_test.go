@@ -68,7 +68,7 @@ func TestCompromise(whole *testing.T) {
 		s = site.New(t)
 		s.OwnGenesis = true // verify fetches the CRL that the issuer's certificate names
 		s.Start()
-		for name, purpose := range map[string]string{"release": "code", "tsa": "timestamp", "ocsp-issuing": "ocsp"} {
+		for name, purpose := range map[string]string{"release": "code", "ocsp-issuing": "ocsp"} {
 			s.Decided("key", "create", name, "--purpose", purpose, "--algorithm", "P-256")
 		}
 		s.PutInForce(map[string]string{"issuers/issuing": `{"ocsp": {"enabled": true, "key": "ocsp-issuing"}}`})
@@ -179,9 +179,7 @@ func TestCompromiseAfterRotation(t *testing.T) {
 	s := site.New(t)
 	s.OwnGenesis = true // verify fetches the CRL that the issuer's certificate names
 	s.Start()
-	for name, purpose := range map[string]string{"rec": "code", "tsa": "timestamp"} {
-		s.Decided("key", "create", name, "--purpose", purpose, "--algorithm", "P-256")
-	}
+	s.Decided("key", "create", "rec", "--purpose", "code", "--algorithm", "P-256")
 
 	sign := func(name string) (path, printed string) {
 		path = s.TempFile(name, name)

@@ -42,7 +42,6 @@ func newReleaseSite(t testing.TB, s *site.Site) *releaseSite {
 	s.OwnGenesis = true // verify fetches the CRL that the issuer's certificate names
 	s.Start()
 	s.Decided("key", "create", "release", "--purpose", "code", "--algorithm", "RSA-3072")
-	s.Decided("key", "create", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
 	for _, name := range []string{"build-a", "build-b"} {
 		s.Command(0, "service-account", "create", name, "--role", "signer,key=release", "--out", filepath.Join(s.Dir, name+".token"))
 	}

@@ -105,7 +105,6 @@ func TestWhyExplainsEachKind(whole *testing.T) {
 	d.Generate("release", "code", "P-256")
 	d.Generate("packages", "openpgp", "RSA-2048")
 	d.Generate("orders", "sealing", "HMAC-256")
-	d.Generate("tsa", "timestamp", "P-256")
 	d.Generate("digests", "digest", "P-256")
 	d.PutInForce(map[string]string{"signing/release": `{"per_hour": 500}`})
 	d.Decided("connect", "default", "--for", "ssh", "--file", d.TempFile("ssh.json", whySSHPolicy))

@@ -127,6 +127,7 @@ func TestJobsSignByTheirLogin(t *testing.T) {
 	s.Start()
 
 	t.Run("timestamps that nothing makes are refused before the vote", func(t *testing.T) {
+		s.Command(0, "key", "disable", "timestamp", "--reason", "a test")
 		policies := t.TempDir()
 		program.Must(t, nil, "install", "-D", s.TempFile("p.yaml", "stamp: always"), filepath.Join(policies, "signing", "document.yaml"))
 		out, code := s.Try("apply", "-f", policies)
@@ -135,9 +136,10 @@ func TestJobsSignByTheirLogin(t *testing.T) {
 	})
 
 	t.Run("and before the key signs", func(t *testing.T) {
-		out, _ := s.Try("sign", s.TempFile("notes.txt", "text"), "--timestamp")
+		out, _ := s.Try("sign", s.TempFile("notes.txt", "text"))
 		expect.Contains(t, "sign", out, "no key for time-stamps")
 		expect.Equal(t, "orphans in the audit log", s.Settled().Orphans, 0)
+		s.Decided("key", "enable", "timestamp", "--reason", "a test")
 	})
 
 	workflow := connectJobs(s, "app", "--for", "github", "--key", "release", "--algorithm", "P-256", "--repository", "example/app",
@@ -240,7 +242,7 @@ func TestConnectGitHubInTheConsole(t *testing.T) {
 	d.Do(site.Enter("#name", "release"), site.Enter("#repository", "app"), browse.Click("#review"), browse.Shown("#repository-error"))
 	d.Do(site.Enter("#repository", "https://github.com/example/app"), site.Enter("#tags", "v*"))
 	d.Do(site.Enter("#issuer", newCIService(t).issuer.URL), browse.Click("#review"), browse.Shown("#ask"))
-	d.Contains(d.Text("#main"), "example/app", "tsa (for timestamps)", "with file verification")
+	d.Contains(d.Text("#main"), "example/app", "with file verification")
 
 	d.Do(browse.Click("#ask"), browse.Click("#dev-approve"), browse.Shown("#connected"))
 	d.Contains(d.Text("[data-client=github] code"), "tags: ['v**']", "id-token: write", `login: "release"`)

@@ -91,7 +91,6 @@ func TestCompanyNetwork(t *testing.T) {
 		}
 	})
 	t.Run("Go reads the policy of timestamps", func(t *testing.T) {
-		s.Decided("key", "create", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
 		policyOf := func(args ...string) string {
 			program.Must(t, nil, "openssl", append([]string{"ts", "-query", "-data", root, "-sha256", "-out", at("query")}, args...)...)
 			resp := must1(s.Client().Post(s.URL("/tsa"), "application/timestamp-query", bytes.NewBufferString(s.ReadFile(at("query")))))

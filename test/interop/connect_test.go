@@ -309,7 +309,6 @@ func TestKeysInTheBrowser(t *testing.T) {
 	task.Step(browse.Click("#do-sign"), browse.Shown("#signed"))
 	task.Done(3)
 	s.Command(0, "verify", downloaded(d, "契約 1.pdf"))
-	s.Decided("key", "create", "tsa", "--purpose", "timestamp")
 	d.Open("sign")
 	d.Do(choose("notes.txt", "text"), browse.Click("#do-sign"), browse.Shown("#detached"))
 	beside := filepath.Dir(downloaded(d, "notes.txt.p7s"))

@@ -163,7 +163,6 @@ func TestSignFiles(t *testing.T) {
 		decided.URL, "file:"+secret))
 	s.Start()
 	st := newSignStation(s)
-	s.Decided("key", "create", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
 	s.Decided("key", "create", "release", "--purpose", "code", "--algorithm", "RSA-3072")
 	s.Decided("key", "create", "packages", "--purpose", "openpgp", "--algorithm", "RSA-3072")
 
@@ -253,10 +252,10 @@ func TestSignFiles(t *testing.T) {
 		st.do("README", "cosign-sign")
 		st.do("README", "cosign-ours")
 
-		expect.Contains(t, "policy explain", st.run(1, "policy", "explain", "tsa", "--public"), "only makes timestamps")
+		expect.Contains(t, "policy explain", st.run(1, "policy", "explain", "timestamp", "--public"), "only makes timestamps")
 		st.do("README", "tsa")
 		first := site.Certificate(t, filepath.Join(st.dir, "tsa.pem"))
-		expect.Contains(t, "the first certificate of tsa.pem", first.Subject.CommonName, "key tsa")
+		expect.Contains(t, "the first certificate of tsa.pem", first.Subject.CommonName, "key timestamp")
 		expect.Equal(t, "certificates in tsa.pem", strings.Count(string(st.read(filepath.Join(st.dir, "tsa.pem"))), "BEGIN CERTIFICATE"), 3)
 
 		if _, err := exec.LookPath("cosign"); err != nil {

@@ -30,7 +30,6 @@ func TestSignPlatformPackages(t *testing.T) {
 	s.OwnGenesis = true // verify fetches the CRL that the issuer's certificate names
 	s.Start()
 	certifyByRSA(s)
-	s.Decided("key", "create", "tsa", "--purpose", "timestamp", "--algorithm", "RSA-3072")
 	s.Decided("key", "create", "release", "--purpose", "code", "--algorithm", "RSA-3072")
 
 	st := newSignStation(s)

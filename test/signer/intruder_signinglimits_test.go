@@ -103,7 +103,6 @@ func TestIntruderStaysBelowTheSigningLimits(whole *testing.T) {
 	in := takeOver(whole, func(p *site.WithSigner) {
 		p.Act("connect", "default", "--for", "ssh", "--file", p.Write("ssh.json", deployRole))
 		act(p, apply(p, "profiles/lab", labProfile("4y"))...)
-		p.Act("key", "create", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
 		wide = signingLimitsOf(p)
 
 		act(p, apply(p, "profiles/lab", labProfile("2y"))...)
@@ -112,7 +111,7 @@ func TestIntruderStaysBelowTheSigningLimits(whole *testing.T) {
 	t := story.Of(whole)
 	in.t = t
 
-	keys := []protocol.PinnedKey{in.pinned("issuing"), in.pinned("root"), in.pinned("ssh-user"), in.pinned("tsa")}
+	keys := []protocol.PinnedKey{in.pinned("issuing"), in.pinned("root"), in.pinned("ssh-user"), in.pinned("timestamp")}
 	w := in.workerOf(whole, keys)
 	certificate := func(change func(*x509.Certificate)) error {
 		return in.signOn(w, "issuing", in.forgedCertificate("issuing", change))
@@ -160,9 +159,9 @@ func TestIntruderStaysBelowTheSigningLimits(whole *testing.T) {
 	t.Step("no timestamp is backdated", func() {
 		current, currentInfo := forgedTimestamp(time.Now())
 		old, oldInfo := forgedTimestamp(time.Now().AddDate(-1, 0, 0))
-		expect.Outcome(t, "one of now", in.signOn(w, "tsa", slices.Concat(current, currentInfo)), "")
-		in.refused("one of last year", in.signOn(w, "tsa", slices.Concat(old, oldInfo)), "its time")
-		in.refused("the same with the content of now", in.signOn(w, "tsa", slices.Concat(old, currentInfo)), "with its TSTInfo")
+		expect.Outcome(t, "one of now", in.signOn(w, "timestamp", slices.Concat(current, currentInfo)), "")
+		in.refused("one of last year", in.signOn(w, "timestamp", slices.Concat(old, oldInfo)), "its time")
+		in.refused("the same with the content of now", in.signOn(w, "timestamp", slices.Concat(old, currentInfo)), "with its TSTInfo")
 	})
 
 	t.Step("no message hides behind one that needs no allowance", func() {

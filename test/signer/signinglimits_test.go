@@ -258,7 +258,6 @@ func TestHonestServerStaysBelowItsSigningLimits(whole *testing.T) {
 	})
 
 	t.Step("timestamps are made in batches, where a time service keeps the clock", func() {
-		p.Act("key", "create", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
 		for _, err := range stampAtOnce(p.HTTP, 20) {
 			if err != nil && !strings.Contains(err.Error(), "clock") {
 				t.Errorf("a timestamp: %v", err)
@@ -499,7 +498,6 @@ func TestEveryNodeFollowsTheSigningLimits(t *testing.T) {
 	second.Start()
 
 	first.Decided("hsm", "ceilings", "propose")
-	second.Decided("key", "create", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
 	expect.Outcome(t, "timestamps", errors.Join(stampAtOnce(second.HTTP, 20)...), "")
 
 	shown := first.RunCeremony(first.TempFile("ceremony.yaml", `ceremony: A second CA

@@ -106,6 +106,12 @@ func (s *storage) firstKeys(p *genesisPlan, wanted Algorithms) ([]hsmstore.KeySp
 	}
 	keys = append(keys, hsmstore.KeySpec{Name: config.DocumentName, Purpose: audit.PurposeDocument, Algorithm: "P-256"})
 
+	stamping := admin.TimestampKey()
+	if slices.ContainsFunc(holders, func(m hsmstore.HSMStatus) bool { return !m.Profile.Has(stamping.Algorithm) }) {
+		stamping.Algorithm = best
+	}
+	keys = append(keys, hsmstore.KeySpec{Name: stamping.Name, Purpose: audit.PurposeTimestamp, Algorithm: stamping.Algorithm})
+
 	for i := range keys {
 		switch key := &keys[i]; {
 		case key.Name == config.RootName && p.offline != nil:
