@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"sync"
 
@@ -19,8 +20,9 @@ type Grant struct {
 
 	forSigner *approvalterms.SignedApproval // nil unless its request has terms
 
-	mu   sync.Mutex
-	left map[string]int // how often an act may still be spent
+	mu      sync.Mutex
+	left    map[string]int // how often an act may still be spent
+	session string         // see [Grant.Session]
 }
 
 // Genesis makes the only grant that needs no officers, for the creation of a CA. It fails unless the audit log with that head is empty. The
@@ -132,6 +134,17 @@ func (g *Grant) CheckStanding(ctx context.Context) error {
 		return errEndedElsewhere
 	}
 	return nil
+}
+
+// Session returns the random name under which HSM ceremonies use the signed approval. Another grant with the same votes has another name.
+func (g *Grant) Session() string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+
+	if g.session == "" {
+		g.session = rand.Text()
+	}
+	return g.session
 }
 
 // SignedApproval returns the officers' evidence for the grant; a grant of genesis has none.

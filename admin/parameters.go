@@ -181,6 +181,9 @@ type AdoptParameters struct {
 	SPKI        string   `json:"spki_sha256"`           // hex
 	AcceptWeak  []string `json:"accept_weak,omitempty"` // weak attributes that are accepted
 	Attestation []byte   `json:"attestation,omitempty"` // the vendor's evidence
+
+	// WithTimestampKey generates [TimestampKey] too.
+	WithTimestampKey bool `json:"with_timestamp_key,omitzero"`
 }
 
 // SplitParameters are the parameters of [SplitSOPIN].
@@ -202,6 +205,9 @@ type ImportParameters struct {
 	Mechanism string   `json:"mechanism"`
 	Blob      []byte   `json:"blob"` // the wrapped private key
 	HSMs      []string `json:"members,omitempty"`
+
+	// WithTimestampKey generates [TimestampKey] too.
+	WithTimestampKey bool `json:"with_timestamp_key,omitzero"`
 }
 
 // RecipientParameters are the parameters of [BackupRecipient] and [RemoveRecipient].

@@ -3,7 +3,6 @@ package keys_test
 import (
 	"testing"
 
-	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/ops/keys"
@@ -25,7 +24,7 @@ func TestFirstSigningKeyBringsTheTimestampKey(t *testing.T) {
 		{"the name is taken", "code", hsmstore.KeyInfo{Name: "timestamp", State: hsmstore.KeyUsable}, false},
 		{"its formats have no timestamps", "openpgp", hsmstore.KeyInfo{}, false},
 	} {
-		p := admin.KeyParameters{Name: "release", Purpose: c.purpose}
-		expect.Equal(t, "BringsTimestampKey: "+c.name, keys.BringsTimestampKey(p, []hsmstore.KeyInfo{c.existing}), c.want)
+		got := keys.BringsTimestampKey("release", c.purpose, []hsmstore.KeyInfo{c.existing})
+		expect.Equal(t, "BringsTimestampKey: "+c.name, got, c.want)
 	}
 }

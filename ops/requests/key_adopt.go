@@ -17,19 +17,23 @@ var adoptKey = kind[admin.AdoptParameters]{
 	Acts:     adoptKeyActs,
 	Describe: describeKeyAdoption,
 	Effect: func(p admin.AdoptParameters) (request.Effect, error) {
-		return keyEffect(p.Name, p.Purpose, p.Algorithm)
+		return timestampKey(p.WithTimestampKey).effect(p.Name, p.Purpose, p.Algorithm)
 	},
 	handle: func(s Services) request.Handler[admin.AdoptParameters] {
 		return request.Handler[admin.AdoptParameters]{
 			Permit: func(_ context.Context, p admin.AdoptParameters) error { return s.Keys.permit(p.Purpose) },
 			Check:  s.Keys.checkAdoptKey, Execute: s.Keys.adoptKey, Obstacle: s.Keys.readyToAdopt, Recheck: s.Keys.recheckAdopt,
+			Complete: func(_ context.Context, p *admin.AdoptParameters) (bool, error) {
+				return s.Keys.addTimestampKey(&p.WithTimestampKey, p.Name, p.Purpose), nil
+			},
 		}
 	},
 }
 
 func adoptKeyActs(p admin.AdoptParameters) ([]string, error) {
 	hash, err := spkiHash(p.SPKI)
-	return []string{quorum.AdoptKeyAct(p.Name, p.Purpose, p.Algorithm, p.Subject, hash, p.AcceptWeak...)}, err
+	act := quorum.AdoptKeyAct(p.Name, p.Purpose, p.Algorithm, p.Subject, hash, p.AcceptWeak...)
+	return timestampKey(p.WithTimestampKey).acts(act), err
 }
 
 func describeKeyAdoption(p admin.AdoptParameters) request.Description {
@@ -37,6 +41,7 @@ func describeKeyAdoption(p admin.AdoptParameters) request.Description {
 		phrase.Of("The key was generated outside Chancery, so the audit log has no record of its earlier use."))
 	d.Heading = phrase.Of("Key to adopt")
 	d.Rows = keyRows(p.Name, p.Purpose)
+	timestampKey(p.WithTimestampKey).describe(&d)
 	arrival := keys.Arrival{Name: p.Name, Purpose: p.Purpose, Subject: p.Subject, AcceptWeak: p.AcceptWeak}
 	d.Notes = request.Warnings(arrival.Describe(admin.AdoptKey)...)
 	return d
@@ -71,8 +76,11 @@ func (a Keys) recheckAdopt(_ context.Context, p admin.AdoptParameters) error {
 	return nameFree(a.HSM, p.Name)
 }
 
-func (a Keys) readyToAdopt(_ context.Context, _ admin.Effort, p admin.AdoptParameters) error {
-	return a.HSM.Lifecycle.ReadyToAdopt(p.HSM)
+func (a Keys) readyToAdopt(ctx context.Context, effort admin.Effort, p admin.AdoptParameters) error {
+	if err := a.HSM.Lifecycle.ReadyToAdopt(p.HSM); err != nil {
+		return err
+	}
+	return a.readyForTimestampKey(ctx, effort, p.WithTimestampKey, p.Name, p.Purpose)
 }
 
 func (a Keys) adoptKey(ctx context.Context, g *admin.Grant, p admin.AdoptParameters) (any, error) {
@@ -80,5 +88,9 @@ func (a Keys) adoptKey(ctx context.Context, g *admin.Grant, p admin.AdoptParamet
 	if err != nil {
 		return nil, err
 	}
-	return a.HSM.Lifecycle.Adopt(ctx, g, spec)
+	report, err := a.HSM.Lifecycle.Adopt(ctx, g, spec)
+	if err != nil {
+		return report, err
+	}
+	return report, a.generateTimestampKey(ctx, g, p.WithTimestampKey, p.Name, p.Purpose)
 }

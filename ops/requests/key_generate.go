@@ -25,11 +25,16 @@ func generateKey(purposes feature.Purposes) kind[admin.KeyParameters] {
 			return acts, err
 		},
 		Describe: describeGeneration,
-		Effect:   generationEffect,
+		Effect: func(p admin.KeyParameters) (request.Effect, error) {
+			return timestampKey(p.WithTimestampKey).effect(p.Name, p.Purpose, p.Algorithm)
+		},
 		handle: func(s Services) request.Handler[admin.KeyParameters] {
 			return request.Handler[admin.KeyParameters]{
 				Permit: func(_ context.Context, p admin.KeyParameters) error { return s.Keys.permit(p.Purpose) },
-				Check:  s.Keys.CheckGenerate, Execute: s.Keys.generateKey, Obstacle: s.Keys.ReadyToGenerate, Complete: s.Keys.complete,
+				Check:  s.Keys.CheckGenerate, Execute: s.Keys.generateKey, Obstacle: s.Keys.ReadyToGenerate,
+				Complete: func(_ context.Context, p *admin.KeyParameters) (bool, error) {
+					return s.Keys.addTimestampKey(&p.WithTimestampKey, p.Name, p.Purpose), nil
+				},
 			}
 		},
 	}
@@ -44,23 +49,6 @@ func keySpecs(purposes feature.Purposes, p admin.KeyParameters) (specs []hsmstor
 		specs = append(specs, spec)
 	}
 	return specs, nil
-}
-
-func generationEffect(p admin.KeyParameters) (all request.Effect, _ error) {
-	for _, key := range p.Keys() {
-		effect, err := keyEffect(key.Name, key.Purpose, key.Algorithm)
-		if err != nil {
-			return all, err
-		}
-		all.Keys = append(all.Keys, effect.Keys...)
-	}
-	return all, nil
-}
-
-func (a Keys) complete(_ context.Context, p *admin.KeyParameters) (changed bool, _ error) {
-	changed = !p.WithTimestampKey && keys.BringsTimestampKey(*p, a.HSM.Keys())
-	p.WithTimestampKey = p.WithTimestampKey || changed
-	return changed, nil
 }
 
 func describeGeneration(p admin.KeyParameters) request.Description {
@@ -80,11 +68,7 @@ func describeGeneration(p admin.KeyParameters) request.Description {
 		request.Fact("Algorithm", keys.DisplayAlgorithm(p.Purpose, p.Algorithm)),
 		request.Fact("Subject", p.Subject.String()),
 	}
-	if p.WithTimestampKey {
-		d.Rows = append(d.Rows, request.Fact("Also creates", phrase.Of("%s (for timestamps)", admin.TimestampKey().Name)))
-		d.Consequences = append(d.Consequences,
-			phrase.Of("Signatures then get timestamps by default, and fail while the server's clock is not synchronized."))
-	}
+	timestampKey(p.WithTimestampKey).describe(&d)
 	d.Notes = warnOfVendorBackup(p)
 	return d
 }
@@ -129,8 +113,7 @@ func (a Keys) generateKey(ctx context.Context, g *admin.Grant, p admin.KeyParame
 		return nil, err
 	}
 
-	// Another request may have brought the timestamp key in the meantime.
-	if !keys.BringsTimestampKey(p, a.HSM.Keys()) {
+	if !a.lacksTimestampKey(p.WithTimestampKey, p.Name, p.Purpose) {
 		specs = specs[:1]
 	}
 

@@ -4,7 +4,6 @@ package approvalcheck
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -35,12 +34,12 @@ type Source struct {
 	shown      atomic.Uint64 // the signer has read at least this many entries
 }
 
-// ForGrant returns the Approval for one use of a grant. All ceremonies of an operation must share it, because a ceremony process refuses a
-// signed approval that it has seen in another session.
+// ForGrant returns the Approval of a grant. All its ceremonies share the grant's session, because a ceremony process refuses a signed
+// approval that it has seen in another session.
 func (s *Source) ForGrant(ctx context.Context, grant *admin.Grant) protocol.Approval {
 	var m protocol.Approval
 	if w, ok := grant.SignedApproval(); ok {
-		m = protocol.Approval{SignedApproval: w, Session: rand.Text()}
+		m = protocol.Approval{SignedApproval: w, Session: grant.Session()}
 	}
 
 	// An error travels inside the Approval, and keeps any ceremony from starting with it.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/ops/keys"
 	"chancery/web/console/kit"
 )
 
@@ -68,6 +69,8 @@ func (h *Handlers) adopt(w http.ResponseWriter, r *kit.Request) error {
 			Label:      label,
 			SPKI:       hex.EncodeToString(hash[:]),
 			AcceptWeak: report.Weak,
+
+			WithTimestampKey: keys.BringsTimestampKey(name, r.Fields.Get("purpose"), h.Cluster.Keys()),
 		})
 	}
 

@@ -94,7 +94,7 @@ func (h *Handlers) newKey(w http.ResponseWriter, r *kit.Request) error {
 }
 
 func (h *Handlers) draftKey(w http.ResponseWriter, r *kit.Request, p admin.KeyParameters) error {
-	p.WithTimestampKey = keys.BringsTimestampKey(p, h.Cluster.Keys())
+	p.WithTimestampKey = keys.BringsTimestampKey(p.Name, p.Purpose, h.Cluster.Keys())
 	var acts []string
 	for _, key := range p.Keys() {
 		acts = append(acts, quorum.GenerateKeyAct(key.Name, key.Purpose, key.Algorithm, nil))

@@ -11,6 +11,7 @@ import (
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/ops/keys"
 	"chancery/web/console/kit"
 	"chancery/web/console/urls"
 )
@@ -96,6 +97,7 @@ func (h *Handlers) importKey(w http.ResponseWriter, r *kit.Request) error {
 	}
 
 	if v.FieldError("name") == nil && v.FieldError("wrapped") == nil {
+		p.WithTimestampKey = keys.BringsTimestampKey(p.Name, p.Purpose, h.Cluster.Keys())
 		if err := h.Drafts.Show(w, r, "keys", admin.ImportKey, p); err == nil || !v.RejectFor("wrapped", err) {
 			return err
 		}

@@ -187,11 +187,14 @@ func keyImportCommand() *cobra.Command {
 			"A blob that does not match the public key is normally refused without a trace. On an HSM without temporary objects,\n" +
 			"a wrong EC or ML-DSA key is noticed only after it has been recorded, and its name and public key cannot be used again.",
 		Example: "  chancery key import release --session ID --blob key.blob --public-key public.pem --purpose code",
-		RunE: command.WithName(func(c *cobra.Command, name string) error {
+		RunE: command.WithName(func(c *cobra.Command, name string) (err error) {
 			if err := files.read(c.ErrOrStderr(), &p); err != nil {
 				return err
 			}
 			p.Name = name
+			if p.WithTimestampKey, err = bringsTimestampKey(c.Context(), &g.API, name, p.Purpose); err != nil {
+				return err
+			}
 			return g.Run(c, admin.ImportKey, p)
 		}),
 	}

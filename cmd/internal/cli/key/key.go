@@ -188,28 +188,28 @@ func (o *creation) run(c *cobra.Command, args []string) error {
 		}
 	}
 
-	if err := o.addTimestampKey(c.Context()); err != nil {
+	var err error
+	if o.key.WithTimestampKey, err = bringsTimestampKey(c.Context(), &o.API, o.key.Name, o.key.Purpose); err != nil {
 		return err
 	}
 	return o.Run(c, admin.GenerateKey, o.key)
 }
 
-// addTimestampKey completes the request before an officer signs it.
-func (o *creation) addTimestampKey(ctx context.Context) error {
-	if !keys.BringsTimestampKey(o.key, nil) {
-		return nil
+// bringsTimestampKey completes the request for a key before an officer signs it.
+func bringsTimestampKey(ctx context.Context, r *client.Remote, name, purpose string) (bool, error) {
+	if !keys.BringsTimestampKey(name, purpose, nil) {
+		return false, nil
 	}
-	list, err := o.API.Get(ctx, hsmapi.ListKeys)
+	list, err := r.Get(ctx, hsmapi.ListKeys)
 	if err != nil {
-		return err
+		return false, err
 	}
 
 	var all []hsmstore.KeyInfo
 	for _, k := range list.Keys {
 		all = append(all, hsmstore.KeyInfo{Name: k.Name, Purpose: purposes().Named(k.Purpose).ID, State: k.State})
 	}
-	o.key.WithTimestampKey = keys.BringsTimestampKey(o.key, all)
-	return nil
+	return keys.BringsTimestampKey(name, purpose, all), nil
 }
 
 func keyListCommand() *cobra.Command {
@@ -475,6 +475,9 @@ func keyAdoptCommand() *cobra.Command {
 
 			hash := sha256.Sum256(reply.Value.Object.SPKI)
 			p.Name, p.SPKI = name, hex.EncodeToString(hash[:])
+			if p.WithTimestampKey, err = bringsTimestampKey(c.Context(), &g.API, name, p.Purpose); err != nil {
+				return err
+			}
 			return g.Run(c, admin.AdoptKey, p)
 		}),
 	}
