@@ -200,11 +200,10 @@ func PrincipalOf(r quorum.UserList, o quorum.Officer) Principal {
 	return p
 }
 
-// Administered reports whether someone who can admit others can sign in with a passkey: an administrator, or a crypto officer, whose
-// service account submits what others sign.
-func Administered(r quorum.UserList) bool {
+// SelfSufficient reports whether the users can get a request approved without the admin token. Requesters cannot vote, so that takes
+// an administrator who does not vote, or more officers than the quorum.
+func SelfSufficient(r quorum.UserList) bool {
 	return slices.ContainsFunc(r.Officers, func(o quorum.Officer) bool {
-		p := PrincipalOf(r, o)
-		return len(o.Passkeys) > 0 && p.May(rbac.ManageServiceAccounts, rbac.Resource{})
+		return PrincipalOf(r, o).May(rbac.Propose, rbac.Resource{}) && r.CanStillApprove(quorum.OfficerRequester(o.Name), nil)
 	})
 }

@@ -92,7 +92,10 @@ type Config struct {
 	// RequesterWithdrawn reports whether a proposal was made by a service account that has since been revoked, or stopped by
 	// the revocation of its key; it may be nil.
 	RequesterWithdrawn func(ctx context.Context, p quorum.Proposal) (bool, error)
-	Nodes              Nodes // may be nil
+
+	// TokenOver reports whether the admin token has stopped, so that only users can make requests; nil: it never stops.
+	TokenOver func(context.Context) (bool, error)
+	Nodes     Nodes // may be nil
 	// HoldStoppedNode reports whether a node is not running, and then keeps it from writing until release; it may be nil.
 	HoldStoppedNode func(ctx context.Context, node string) (release func(), stopped bool, err error)
 	// SignerTerms adds to requests what a signer must know; nil: no request has terms.

@@ -38,6 +38,8 @@ func TestMain(m *testing.M) {
 
 // room is an approval service on a real database and ledger.
 type room struct {
+	tokenOver atomic.Bool // the admin token has stopped
+
 	*college
 	t         *testing.T
 	url       string
@@ -108,6 +110,7 @@ func (r *room) build(userList quorum.UserList) {
 		Now: func() time.Time { return time.Unix(r.now.Load(), 0) }, Actions: map[string]admin.Action{
 			testAction: {Acts: checkTestAction, Execute: r.execute}, admin.SignFile: {Acts: checkTestAction, Execute: r.execute},
 		},
+		TokenOver: func(context.Context) (bool, error) { return r.tokenOver.Load(), nil },
 	})
 	if err != nil {
 		r.t.Fatal(err)

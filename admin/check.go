@@ -79,7 +79,7 @@ func (b *Approvals) checkAsk(ctx context.Context, f inForce, a Ask) ([]byte, []s
 	if err != nil {
 		return nil, nil, refusal.New(refusal.BadProposal, "parameters", "%v", err)
 	}
-	if err := f.mayChange(a.Action, parameters); err != nil {
+	if err := b.mayChange(ctx, f, a.Action, parameters); err != nil {
 		return nil, nil, err
 	}
 	if parameters, err = b.completeAsk(ctx, a, parameters); err != nil {

@@ -317,8 +317,8 @@ func userListParameters(parameters []byte) (p UserListParameters, err error) {
 	return p, nil
 }
 
-// mayChange refuses a change of the user list that does not begin at the list in force.
-func (f inForce) mayChange(action string, parameters []byte) error {
+// mayChange refuses a change of the user list that does not begin at the list in force, or that locks everybody out.
+func (b *Approvals) mayChange(ctx context.Context, f inForce, action string, parameters []byte) error {
 	if action != quorum.ChangeUserList {
 		return nil
 	}
@@ -333,6 +333,23 @@ func (f inForce) mayChange(action string, parameters []byte) error {
 			f.userList.Version, f.digest, f.userList.Version+1)
 	}
 
+	return b.checkNoLockout(ctx, p.UserList)
+}
+
+// checkNoLockout refuses a user list under which no request could be approved any more, not even one that repairs the list.
+func (b *Approvals) checkNoLockout(ctx context.Context, next quorum.UserList) error {
+	if b.cfg.TokenOver == nil || SelfSufficient(next) {
+		return nil
+	}
+
+	over, err := b.cfg.TokenOver(ctx)
+	if err != nil {
+		return err
+	}
+	if over {
+		return refusal.New(refusal.BadProposal, "parameters", "no request could be approved afterwards, because officers cannot vote on "+
+			"their own requests; first add an administrator who does not vote, or another officer")
+	}
 	return nil
 }
 
@@ -372,6 +389,11 @@ func (b *Approvals) changeUserList(ctx context.Context, g *Grant, parameters []b
 	// Another change may have come into force since this one was requested.
 	next, err := f.history.Successor(p)
 	if err != nil {
+		return nil, err
+	}
+
+	// The admin token may have stopped since then too.
+	if err := b.checkNoLockout(ctx, next); err != nil {
 		return nil, err
 	}
 

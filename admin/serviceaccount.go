@@ -132,6 +132,8 @@ type ServiceAccounts struct {
 	Approvals *Approvals
 	// TokenOver reports whether the admin token is refused: the service accounts it created then lose access too.
 	TokenOver func(context.Context) (bool, error)
+	// RevokeAdminToken is what [ServiceAccounts.Revoke] does for the ID [quorum.AdminToken]; nil: there is no such ID.
+	RevokeAdminToken func(ctx context.Context, by Principal, reason string) error
 	// CheckKey returns a [KeyError] if the key (SHA-256 of the SPKI) of an account that was created at a time
 	// gives no access any more; nil: every key does.
 	CheckKey func(ctx context.Context, spki [32]byte, created time.Time) error
@@ -574,9 +576,16 @@ func (m *ServiceAccounts) List(ctx context.Context) ([]ServiceAccount, error) {
 	return m.WithKeyProblems(ctx, all)
 }
 
-// Revoke revokes all credentials of an account at once, given its ID or the ID of one of its credentials. Errors: *refusal.Error, and
-// errors from the audit log.
+// Revoke revokes all credentials of an account at once, given its ID or the ID of one of its credentials. The ID
+// [quorum.AdminToken] revokes the admin token. Errors: *refusal.Error, and errors from the audit log.
 func (m *ServiceAccounts) Revoke(ctx context.Context, by Principal, id, reason string) error {
+	if id == quorum.AdminToken && m.RevokeAdminToken != nil {
+		if err := checkRevocationReason(reason); err != nil {
+			return err
+		}
+		return m.RevokeAdminToken(ctx, by, reason)
+	}
+
 	all, err := m.revocable(ctx, by, id, reason)
 	if err != nil {
 		return err
@@ -584,10 +593,16 @@ func (m *ServiceAccounts) Revoke(ctx context.Context, by Principal, id, reason s
 	return m.revoke(ctx, all[0], by, reason, RevokeServiceAccount{ID: all[0].AccountID(), At: m.now(), Account: true})
 }
 
-func (m *ServiceAccounts) revocable(ctx context.Context, by Principal, id, reason string) (Credentials, error) {
+func checkRevocationReason(reason string) error {
 	if audit.Text(reason, 256) != reason || reason == "" {
-		return nil, refusal.New(refusal.BadProposal, "reason",
-			"give a reason, in 1 to 256 bytes of plain text; it is recorded in the audit log")
+		return refusal.New(refusal.BadProposal, "reason", "give a reason, in 1 to 256 bytes of plain text; it is recorded in the audit log")
+	}
+	return nil
+}
+
+func (m *ServiceAccounts) revocable(ctx context.Context, by Principal, id, reason string) (Credentials, error) {
+	if err := checkRevocationReason(reason); err != nil {
+		return nil, err
 	}
 
 	all, err := m.credentials(ctx, id)

@@ -20,6 +20,12 @@ import (
 // OfOrganisation reports whether the officers have adopted the account.
 func (one ServiceAccount) OfOrganisation() bool { return !one.Adopted.IsZero() }
 
+// IsTransferable reports whether the organisation may have an account with these roles. Without an owner nothing limits them any more, so
+// it may have none that administers.
+func (one ServiceAccount) IsTransferable() bool {
+	return !slices.ContainsFunc(one.Roles, func(a rbac.Assignment) bool { return !slices.Contains(serviceAccountRoles, a.Role) })
+}
+
 // organisation is the [Principal.Proposer] of the organisation's accounts, which [Approvals.Room] refuses: any officer might hold the token
 // of such an account, and then approve their own request.
 const organisation = "organisation"
@@ -58,8 +64,7 @@ func (m *ServiceAccounts) adoptable(ctx context.Context, p AdoptServiceAccountPa
 		return one, refusal.New(refusal.Closed, "id", "service account %s is already revoked", one.Name)
 	case one.OfOrganisation():
 		return one, refusal.New(refusal.Closed, "id", "service account %s already belongs to the organisation", one.Name)
-	case slices.ContainsFunc(one.Roles, func(a rbac.Assignment) bool { return !slices.Contains(serviceAccountRoles, a.Role) }):
-		// Without an owner nothing limits its roles any more, so it may have none that administers.
+	case !one.IsTransferable():
 		return one, refusal.New(refusal.NotAllowed, "roles", "an account of the organisation can have only the roles %v",
 			serviceAccountRoles)
 	}

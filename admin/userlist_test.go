@@ -783,27 +783,22 @@ func TestReason(t *testing.T) {
 	}
 }
 
-// The admin token is retired only once someone can admit others, and that person's machine can submit the votes of officers
-// who have only CLI keys. Otherwise nothing could be decided any more.
+func TestNoChangeLeavesEveryRequesterInTheQuorum(t *testing.T) {
+	r := newRoom(t, 2, "ada", "bob", "cyd")
+	r.run()
+	removeCyd := func(n *quorum.UserList) { n.Officers = n.Officers[:2] }
+
+	r.tokenOver.Store(true)
+	expect.Error(t, "the change without an admin token", r.change(removeCyd), "no request could be approved afterwards")
+
+	r.tokenOver.Store(false)
+	expect.Outcome(t, "the change with an admin token", r.change(removeCyd), "")
+}
+
+// Without the admin token, an administrator's service account can submit the votes of officers who have only CLI keys.
 func TestNobodyIsLockedOut(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob")
-	next := r.userList.Successor()
-	next.RPID, next.Origins = rpID, []string{origin}
-
 	phone := newAuthenticator(p256()).Passkey
-	for role, administered := range map[rbac.Role]bool{
-		rbac.Auditor: false, rbac.CryptoOfficer: true, rbac.RegistrationOfficer: false, rbac.Signer: false, rbac.Administrator: true,
-	} {
-		with := next.Successor()
-		with.Officers = append(with.Officers,
-			quorum.Officer{Name: "cyd", Passkeys: []quorum.Passkey{phone}, Roles: []rbac.Assignment{{Role: role}}})
-		if err := with.Check(); err != nil {
-			t.Fatal(err)
-		}
-		if admin.Administered(with) != administered {
-			t.Errorf("a passkey of one %s: %t", role, admin.Administered(with))
-		}
-	}
 
 	r.run()
 	if err := r.change(func(n *quorum.UserList) {

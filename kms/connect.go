@@ -40,7 +40,7 @@ func templates() []connect.Template {
 }
 
 // people are the requesters whose roles alone allow them to use a key without a policy. Naming a program must not lock them out.
-var people = []string{quorum.OfficerRequester("*"), "oidc:*", quorum.AdminToken}
+var people = []string{quorum.OfficerRequester("*"), "oidc:*"}
 
 // planConnection adds the program to the lists that would keep it out, and removes nobody's access.
 func (s *Service) planConnection(ctx context.Context, p *connect.Plan) (err error) {
@@ -94,6 +94,11 @@ func (s *Service) openersWithoutList(ctx context.Context, key string) (Patterns,
 			return nil, connect.Refuse("key", "key store %s uses key %s; first list its service accounts as openers in the key's policy",
 				store.Name, key)
 		}
+	}
+
+	// Only in development mode is the admin token a user's everyday credential.
+	if s.cfg.Dev {
+		return append(slices.Clone(people), quorum.AdminToken), nil
 	}
 	return slices.Clone(people), nil
 }

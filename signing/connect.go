@@ -75,7 +75,10 @@ func (s *Signer) planConnection(ctx context.Context, p *connect.Plan) error {
 	}
 
 	if len(rules.Requesters) == 0 && p.HasNewKey() {
-		rules.Requesters = []string{quorum.OfficerRequester("*"), "api:" + quorum.AdminToken} // as signatures name them
+		rules.Requesters = []string{quorum.OfficerRequester("*")}
+		if p.Server.Dev { // only there is the admin token a user's everyday credential
+			rules.Requesters = append(rules.Requesters, "api:"+quorum.AdminToken) // as signatures name it
+		}
 	}
 
 	addsRequester := !rules.Admits(requester)

@@ -34,7 +34,7 @@ type Config struct {
 	Bodies          *bodies.Budget
 	// AdminToken compares a token with the stored hash in constant time.
 	AdminToken func(token string) bool
-	// TokenOver reports whether the admin token is refused: someone has better access.
+	// TokenOver reports whether the admin token has stopped working.
 	TokenOver func(ctx context.Context) (bool, error)
 	// Ready returns nil only while the server can sign and commit; a *problem.NotReadyError tells the public which part
 	// cannot. Its result is cached for a second, or until a request contradicts it.

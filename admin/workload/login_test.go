@@ -283,6 +283,9 @@ func TestRevocation(t *testing.T) {
 		err := c.RevokeScope(t.Context(), admin.Principal{Kind: admin.ByAdminToken}, scope, "leaked")
 		expect.Error(t, fmt.Sprintf("RevokeScope(%q), which ends nothing", scope), err, "name a login, role or service account that exists")
 	}
+
+	err := c.RevokeScope(t.Context(), admin.Principal{Kind: admin.ByAdminToken}, "admin-token", "leaked")
+	expect.Error(t, "RevokeScope(admin-token), which would leave that token", err, "service-account revoke admin-token")
 }
 
 func TestTheClockJumps(t *testing.T) {

@@ -144,6 +144,11 @@ func (s *Service) RevokeScope(ctx context.Context, by admin.Principal, scope, re
 
 // checkScope refuses a scope that no token can be in, since its revocation would look like a success.
 func (s *Service) checkScope(ctx context.Context, scope string) error {
+	// Whoever names the admin token means that token too, and not only the short tokens that were made from it.
+	if scope == quorum.AdminToken {
+		return refusal.New(refusal.BadProposal, "scope", "revoke the admin token with chancery service-account revoke admin-token")
+	}
+
 	all, err := s.Logins(ctx)
 	if err != nil {
 		return err
@@ -151,9 +156,8 @@ func (s *Service) checkScope(ctx context.Context, scope string) error {
 
 	kind, rest, _ := strings.Cut(scope, ":")
 	parts := strings.SplitN(rest, "/", 3)
-	alwaysExists := scope == everything || scope == quorum.AdminToken
 	namesBuild := kind == "oidc" && rest != ""
-	known := alwaysExists || namesBuild
+	known := scope == everything || namesBuild
 	if kind == "machine" {
 		accounts, err := s.cfg.ServiceAccounts.List(ctx)
 		if err != nil {

@@ -36,6 +36,7 @@ type Facts struct {
 type Account struct {
 	Name, Owner string
 	Created     time.Time
+	Transferred bool // it belongs to the organisation
 	KeyRevoked  bool // a certificate for its key is revoked, for a reason other than superseded
 }
 
@@ -79,7 +80,7 @@ func Read(ctx context.Context, db *dbstore.DB) (f Facts, err error) {
 		return f, err
 	}
 
-	f.Accounts, err = readAccounts(ctx, db)
+	f.Accounts, err = readAccounts(ctx, db, f.Migration)
 	return f, err
 }
 
@@ -100,9 +101,14 @@ func (f *Facts) notePolicy(kind string, document []byte) {
 	}
 }
 
-func readAccounts(ctx context.Context, db *dbstore.DB) (all []Account, err error) {
+func readAccounts(ctx context.Context, db *dbstore.DB, migration int) (all []Account, err error) {
+	transferred := "adopted <> 0"
+	if migration < 140 {
+		transferred = "1 = 0"
+	}
+
 	// The inventory has the keys of imported certificates. Reason 4 is superseded (RFC 5280 §5.3.1).
-	const query = `SELECT name, owner, created, kind = 'certificate' AND (
+	query := `SELECT name, owner, created, ` + transferred + `, kind = 'certificate' AND (
 			EXISTS (SELECT 1 FROM certificate c JOIN revocation r ON r.issuer = c.issuer AND r.serial = c.serial
 				WHERE c.spki_hash = m.secret AND r.reason <> 4)
 			OR EXISTS (SELECT 1 FROM inventory i WHERE i.done < 0 AND i.spki_hash = m.secret AND i.revoked <> 4))
@@ -111,7 +117,7 @@ func readAccounts(ctx context.Context, db *dbstore.DB) (all []Account, err error
 	err = db.Each(ctx, func(rows *sql.Rows) error {
 		var a Account
 		var created int64
-		err := rows.Scan(&a.Name, &a.Owner, &created, &a.KeyRevoked)
+		err := rows.Scan(&a.Name, &a.Owner, &created, &a.Transferred, &a.KeyRevoked)
 		a.Created = time.Unix(created, 0)
 		all = append(all, a)
 		return err

@@ -37,6 +37,8 @@ type Plan struct {
 
 // Server holds the services of the CA that a plan may use.
 type Server struct {
+	Dev bool // development mode
+
 	Canonical func(kind, name string, document []byte) ([]byte, error) // see [policy.Book.Canonical]
 	// Key finds a key whose ceremony was finished.
 	Key            func(name string) (hsmstore.KeyInfo, bool)

@@ -6,11 +6,30 @@ import (
 	"slices"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/api/rbac"
 	"chancery/ca"
 	"chancery/feature/lineage"
 	"chancery/ops/opsapi"
 )
+
+// findAdminToken adds the admin token itself while it works. It is revoked like a service account, and first, so that it obtains no more.
+func (f *search) findAdminToken(ctx context.Context) error {
+	if f.Requester != quorum.AdminToken {
+		return nil
+	}
+
+	token, err := f.AdminToken(ctx)
+	if err != nil {
+		return err
+	}
+	if token.Works {
+		f.addIf(lineage.Finding{Sure: lineage.Certain}, lineage.Descendant{
+			Kind: lineage.ServiceAccountKind, ID: quorum.AdminToken, Names: []string{quorum.AdminToken}, Expires: token.Expires,
+		})
+	}
+	return nil
+}
 
 // findServiceAccounts adds the service accounts of a person, and notes the keys that may have leaked. Accounts that have expired or are
 // revoked are followed too, as their certificates may still be valid.

@@ -20,6 +20,7 @@ import (
 	"chancery/feature"
 	"chancery/feature/lineage"
 	"chancery/internal/refusal"
+	"chancery/ops/admintoken"
 	"chancery/ops/opsapi"
 )
 
@@ -54,6 +55,7 @@ type Service struct {
 	Certificates Inventory
 	Credentials  Credentials
 	Ledger       Ledger
+	AdminToken   func(context.Context) (admintoken.State, error)
 	Now          func() time.Time
 	Features     []feature.Running // all features, since what a feature has issued works while it is off
 }
@@ -104,7 +106,7 @@ func (s *Service) Find(ctx context.Context, text string, since time.Time) (opsap
 
 	// Each step can add requesters or keys for the later steps.
 	steps := []func(context.Context) error{
-		f.findServiceAccounts, f.findRequests, f.stage(lineage.Invitations), f.stage(lineage.Accounts),
+		f.findAdminToken, f.findServiceAccounts, f.findRequests, f.stage(lineage.Invitations), f.stage(lineage.Accounts),
 		f.findCertificates, f.stage(lineage.Certificates),
 	}
 	for _, step := range steps {

@@ -34,7 +34,7 @@ func Evaluate(f *Facts) *Report {
 		revocation.crls, revocation.responders, revocation.deliveries, revocation.escaped,
 		keys.quotas, keys.keys, features.addAllDeclared, keys.rotations,
 		backups.recoveryLosses, backups.restore, backups.archive,
-		access.https, access.credentials, access.policyMistakes, access.endpoints, access.renewals,
+		access.https, access.credentials, access.adminToken, access.policyMistakes, access.endpoints, access.renewals,
 		j.qualifySummaries, security.secretsLeft, security.unusedFeatures, server.oneUser, server.signingLimits, server.protection,
 	} {
 		check()

@@ -13,6 +13,7 @@ import (
 	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
 	"chancery/hsmstore/drift"
+	"chancery/ops/admintoken"
 	"chancery/ops/archiver"
 	"chancery/ops/backup"
 	"chancery/ops/backup/sets"
@@ -107,6 +108,7 @@ type Stored struct {
 	Retried         []jobs.Job // CRL uploads and notifications that keep failing
 	SigningLimits   SigningLimits
 	Chains          Chains
+	AdminToken      admintoken.State
 
 	Evaluators []func(*healthcheck.Present) healthcheck.Verdict // the evaluators of the features, each with the facts that it has collected
 	Use        Use                                              // empty in development

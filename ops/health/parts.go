@@ -23,6 +23,7 @@ import (
 	"chancery/hsmstore/batching"
 	"chancery/hsmstore/protocol"
 	"chancery/internal/certfile"
+	"chancery/ops/admintoken"
 	"chancery/ops/archiver"
 	"chancery/ops/backup"
 	"chancery/ops/backup/sets"
@@ -57,6 +58,7 @@ type Parts struct {
 	Entries         audit.FindStorage
 	Jobs            jobs.Storage
 	ServiceAccounts *admin.ServiceAccounts
+	AdminToken      func(context.Context) (admintoken.State, error)
 
 	Disks        []Disk
 	SignerFolder protocol.SignerFolder // "" in an installation without a separate signer
@@ -154,6 +156,9 @@ func (p *Parts) Probe(ctx context.Context) (out Probed) {
 func (p *Parts) Stored(ctx context.Context) (s Stored, err error) {
 	if s.ServiceAccounts, err = p.ServiceAccounts.Storage.LiveServiceAccounts(ctx, time.Unix(0, 0)); err != nil {
 		return s, fmt.Errorf("reading service accounts: %w", err)
+	}
+	if s.AdminToken, err = p.AdminToken(ctx); err != nil {
+		return s, err
 	}
 
 	genesis, err := p.Ledger.Leaf(ctx, 0)

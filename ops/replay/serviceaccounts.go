@@ -9,11 +9,15 @@ import (
 	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/feature/recoverypolicy"
+	"chancery/ops/admintoken"
 )
 
 func (r *run) serviceAccount(e *entry) (recoverypolicy.Change, error) {
 	if e.Has(audit.TagGrant) {
 		return r.decidedServiceAccount(e)
+	}
+	if e.Digest(audit.TagSubject) == admintoken.Subject {
+		return recoverypolicy.Change{Rows: rows{admintoken.End()}, Says: "the admin token is revoked"}, nil
 	}
 	if row, ok := recoverypolicy.First[admin.PutServiceAccount](e.Rows); ok {
 		r.noteUnsigned(row.ID, "service account "+row.Name)

@@ -124,6 +124,7 @@ func (s *Service) newPlan(ctx context.Context, requester string, w connect.Optio
 	}
 
 	server := connect.Server{
+		Dev:       s.Dev,
 		Canonical: s.Policies.Book.Canonical, Key: s.Policies.KeyNamed, HasBackupToken: s.HasBackupToken,
 		CheckKey: s.Keys.CheckGenerate, CheckPolicy: s.Policies.Check,
 	}

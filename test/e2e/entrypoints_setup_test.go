@@ -226,10 +226,14 @@ func (c *fullCA) createKeys() {
 }
 
 func (c *fullCA) createCallers() {
-	// An administrator with a passkey would end the admin token, so ada has a CLI key.
+	// An administrator would stop the admin token, so ada is an officer who has the roles that she gives.
 	key := filepath.Join(c.Dir, "ada.pem")
 	program.Must(c.t, nil, c.Bin, "people", "new-key", "ada", "--out", key)
-	c.enact("people", "add", "ada", "--public-key", key+".pub", "--role", "administrator")
+	add := []string{"people", "add", "ada", "--public-key", key + ".pub", "--role", "crypto-officer"}
+	for _, role := range clientRoles {
+		add = append(add, "--role", role)
+	}
+	c.enact(add...)
 
 	c.desk = caller{name: "desk", roles: clientRoles}
 	c.leaked = caller{name: "leaked", roles: clientRoles}

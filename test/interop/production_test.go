@@ -188,7 +188,7 @@ func adminTokenEnds(p *site.Production, s *site.Site) {
 		t.Fatalf("people list with the new token exits with %d, want 0: %s", code, out)
 	}
 
-	// alice gets a passkey.
+	// An administrator with a passkey is added.
 	out, code := cli("admin.token", "people", "list", "--json")
 	var v struct{ Roster quorum.UserList }
 	if err := json.Unmarshal([]byte(out), &v); code != 0 || err != nil {
@@ -207,8 +207,9 @@ func adminTokenEnds(p *site.Production, s *site.Site) {
 	}
 
 	next.RPID, next.Origins = "localhost", []string{strings.TrimSuffix(s.URL(""), "/")}
-	next.Officers[0].Passkeys = []quorum.Passkey{{ID: []byte{1}, SPKI: spki}}
-	next.Officers[0].Roles = append(next.Officers[0].Roles, rbac.Assignment{Role: rbac.Administrator})
+	next.Officers = append(next.Officers, quorum.Officer{
+		Name: "ada", Passkeys: []quorum.Passkey{{ID: []byte{1}, SPKI: spki}}, Roles: []rbac.Assignment{{Role: rbac.Administrator}},
+	})
 	b, err := json.Marshal(next)
 	if err != nil {
 		t.Fatal(err)
@@ -227,9 +228,9 @@ func adminTokenEnds(p *site.Production, s *site.Site) {
 		}
 	}
 
-	await.Until(t, "the first token is refused since an officer is enrolled", func() bool {
+	await.Until(t, "the first token is refused since there is an administrator", func() bool {
 		out, code := cli("admin.token", "whoami")
-		return code == 4 && strings.Contains(out, "an officer who can grant access is enrolled")
+		return code == 4 && strings.Contains(out, "replaced by an administrator")
 	})
 
 	// An officer comes with a CLI key alone, as when there is no token at all.

@@ -21,6 +21,7 @@ import (
 	"chancery/cmd/internal/server"
 	"chancery/feature"
 	"chancery/internal/exit"
+	"chancery/ops/admintoken"
 	"chancery/ops/backup"
 	"chancery/ops/requests"
 )
@@ -43,7 +44,7 @@ type Restored struct {
 	server.Created
 	Manifest       *backup.Manifest
 	NotBack        []string
-	AdminTokenFile string
+	AdminTokenFile string // "": there is an administrator, so the CA accepts no admin token
 }
 
 // PlanRestore returns the request to restore a verified manifest.
@@ -194,5 +195,13 @@ func (r restorer) restore(ctx context.Context, env Env, cfg *config.Config, appr
 	if err != nil {
 		return nil, err
 	}
-	return &Restored{Created: made, Manifest: r.manifest, NotBack: r.notBack(), AdminTokenFile: token.file}, nil
+
+	restored := &Restored{Created: made, Manifest: r.manifest, NotBack: r.notBack()}
+	switch {
+	case !admintoken.IsReplacedBy(r.manifest.UserLists.Current()):
+		restored.AdminTokenFile = token.file
+	case token.isNew:
+		_ = os.Remove(token.file) // if it stays, it is only a token that never worked
+	}
+	return restored, nil
 }

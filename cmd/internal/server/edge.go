@@ -23,18 +23,13 @@ import (
 )
 
 // buildEdge builds the HTTP server from the handlers that every CA has, and the handlers of the features.
-func (s *servingCA) buildEdge(ctx context.Context, pages http.Handler, ofFeatures []web.Handlers) error {
-	tokenOK, err := s.isAdminToken(ctx)
-	if err != nil {
-		return err
-	}
-
+func (s *servingCA) buildEdge(ctx context.Context, pages http.Handler, ofFeatures []web.Handlers) (err error) {
 	cfg := web.Config{
 		Features: s.on,
 		Registry: s.authority.Registry, Credentials: s.credentials, Approvals: s.approvals, ServiceAccounts: s.serviceAccounts,
 		Workloads: s.workloads,
 		Logins:    s.logins, Lineage: s.authority.Registry, Bodies: s.bodies,
-		AdminToken: tokenOK, TokenOver: s.adminTokenRefused, Ready: s.health.ready, Findings: s.health.public,
+		AdminToken: s.adminToken.Matches, TokenOver: s.adminToken.Stopped, Ready: s.health.ready, Findings: s.health.public,
 		Refused:   s.ledger.Refused,
 		PublicURL: s.cfg.PublicURL, PublicHTTPURL: s.cfg.PublicHTTPURL, Dev: s.dev, Log: s.log, GetCertificate: s.own.get,
 	}
@@ -101,6 +96,6 @@ func (s *servingCA) compromises() *compromise.Service {
 func (s *servingCA) newDescendants() *descendants.Service {
 	return &descendants.Service{
 		Accounts: s.db.ServiceAccounts(), Workloads: s.workloads, Approvals: s.approvals, Certificates: s.authority.Inventory,
-		Credentials: s.credentials, Ledger: s.ledger, Now: time.Now, Features: s.allFeatures(),
+		Credentials: s.credentials, Ledger: s.ledger, Now: time.Now, Features: s.allFeatures(), AdminToken: s.adminToken.State,
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"chancery/admin"
 	"chancery/admin/quorum"
@@ -21,11 +22,9 @@ import (
 	"chancery/hsmstore"
 	"chancery/internal/exit"
 	"chancery/internal/safefile"
+	"chancery/ops/admintoken"
 	"chancery/ops/requests"
 )
-
-// adminTokenSetting holds the SHA-256 of the admin token.
-const adminTokenSetting = "admin-token"
 
 // authorOfGenesis is the author of a CA's first policies.
 const authorOfGenesis = "init"
@@ -54,7 +53,7 @@ func (s *storage) genesis(ctx context.Context, f Founding) (*openCA, error) {
 		return nil, err
 	}
 
-	err = s.ledger.Write(ctx, ca.PutSetting{Name: adminTokenSetting, Value: f.TokenHash[:]})
+	err = s.ledger.Write(ctx, admintoken.Create(f.TokenHash, 0, time.Now())...)
 	if err != nil && !errors.Is(err, audit.ErrExists) {
 		return nil, fmt.Errorf("storing the hash of the admin token: %w", err)
 	}

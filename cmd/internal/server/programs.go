@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
-	"crypto/subtle"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -15,43 +14,34 @@ import (
 	"chancery/admin/workload"
 	"chancery/ca/credential"
 	"chancery/feature"
+	"chancery/ops/admintoken"
 )
 
 // buildAccounts builds what tells which program is calling: service accounts, and the short tokens of logins and builds.
 func (s *servingCA) buildAccounts(ctx context.Context) (err error) {
+	if s.adminToken, err = s.openAdminToken(ctx); err != nil {
+		return err
+	}
+
 	s.serviceAccounts = &admin.ServiceAccounts{
-		Ledger: s.ledger, Storage: s.db.ServiceAccounts(), TokenOver: s.adminTokenRefused, Lineage: s.authority.Registry,
-		CheckKey: s.checkAccountKey,
+		Ledger: s.ledger, Storage: s.db.ServiceAccounts(), Lineage: s.authority.Registry, CheckKey: s.checkAccountKey,
+		TokenOver: s.adminToken.Stopped, RevokeAdminToken: s.adminToken.Revoke,
 	}
 	s.workloads, err = s.newWorkloads(ctx)
 	s.credentials.Creators = s.workloads
 	return err
 }
 
-// adminTokenRefused reports whether the admin token is refused: in production, once an administrator has a passkey. Before that
-// nobody else could let the officers in, and nothing could be decided. If that cannot be determined, the token is refused.
-func (s *servingCA) adminTokenRefused(ctx context.Context) (bool, error) {
-	if s.dev {
-		return false, nil
+func (s *servingCA) openAdminToken(ctx context.Context) (*admintoken.Token, error) {
+	users, err := s.db.Users().UserLists(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("reading the list of users: %w", err)
 	}
 
-	userLists, err := s.approvals.UserLists(ctx)
-	if err != nil {
-		return true, err
-	}
-	return admin.Administered(userLists.Current()), nil
-}
-
-// isAdminToken returns a function that compares a token with the admin token, in constant time.
-func (s *storage) isAdminToken(ctx context.Context) (func(token string) bool, error) {
-	hash, err := s.db.Setting(ctx, adminTokenSetting)
-	if err != nil {
-		return nil, fmt.Errorf("reading the hash of the admin token: %w", err)
-	}
-	return func(token string) bool {
-		sum := sha256.Sum256([]byte(token))
-		return subtle.ConstantTimeCompare(sum[:], hash) == 1
-	}, nil
+	return admintoken.Open(ctx, admintoken.Config{
+		Ledger: s.ledger, Settings: s.db, Nodes: s.db, Dev: s.dev, Now: time.Now,
+		UserLists: func(ctx context.Context) (admin.History, error) { return s.approvals.UserLists(ctx) }, // it is created later
+	}, len(users.Changes))
 }
 
 // newWorkloads returns the service that logs programs in.
@@ -61,14 +51,9 @@ func (s *servingCA) newWorkloads(ctx context.Context) (*workload.Service, error)
 		return nil, err
 	}
 
-	adminToken, err := s.isAdminToken(ctx)
-	if err != nil {
-		return nil, err
-	}
-
 	return workload.New(workload.Config{
 		Ledger: s.ledger, Storage: s.db.Logins(), ServiceAccounts: s.serviceAccounts, Lineage: s.authority.Registry,
-		Policies: s.policies, AdminToken: adminToken, TokenOver: s.adminTokenRefused,
+		Policies: s.policies, AdminToken: s.adminToken.Matches, TokenOver: s.adminToken.Stopped,
 		Trusted:   s.credentials.MayLogIn,
 		Secret:    func(ctx context.Context) (workload.Secret, error) { return s.tokenSecret(ctx, stored) },
 		Audiences: append([]string{s.cfg.PublicURL}, s.cfg.EarlierURLs...),

@@ -25,6 +25,7 @@ import (
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/pintries"
 	"chancery/internal/exit"
+	"chancery/ops/admintoken"
 	"chancery/ops/backup"
 )
 
@@ -172,8 +173,8 @@ func (s *storage) restore(ctx context.Context, m *backup.Manifest, w *quorum.Sig
 	}
 
 	// 2. Who may decide and ask.
-	if err := s.ledger.Write(ctx, ca.PutSetting{Name: adminTokenSetting, Value: tokenHash[:]},
-		admin.PutUserList{History: m.UserLists}); err != nil {
+	token := admintoken.Create(tokenHash, len(m.UserLists.Changes), time.Now())
+	if err := s.ledger.Write(ctx, append(token, admin.PutUserList{History: m.UserLists})...); err != nil {
 		return nil, fmt.Errorf("storing officers and admin token: %w", err)
 	}
 

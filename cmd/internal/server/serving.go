@@ -16,6 +16,7 @@ import (
 	"chancery/enrol/devices"
 	"chancery/enrol/mounts"
 	"chancery/feature"
+	"chancery/ops/admintoken"
 	"chancery/ops/algorithms"
 	"chancery/ops/audittask"
 	"chancery/ops/cas"
@@ -39,6 +40,7 @@ type servingCA struct {
 	bodies *bodies.Budget
 
 	// Who may do what.
+	adminToken      *admintoken.Token
 	approvals       *admin.Approvals
 	enrolments      *admin.Enrolments
 	serviceAccounts *admin.ServiceAccounts

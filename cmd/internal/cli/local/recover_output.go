@@ -1,6 +1,7 @@
 package local
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"strings"
@@ -169,7 +170,7 @@ func formatRestored(r *recovery.Restored) string {
 	plaintext.Printf(&b, "The CA has been restored.\n\n  Audit log     %s\n  Predecessor   %s\n  Keys          %d\n  Policies      %d\n"+
 		"  Accounts      %d service accounts, %d ACME accounts\n  Root SHA-256  %s\n  Admin token   %s\n",
 		r.Origin, m.Origin, len(m.WrappedKeys), len(m.Policies), len(m.ServiceAccounts), m.Count(feature.ACME),
-		server.Fingerprint(r.Root), r.AdminTokenFile)
+		server.Fingerprint(r.Root), cmp.Or(r.AdminTokenFile, "none; log in as an administrator"))
 	writeList(&b, "Lost", r.NotBack)
 	b.WriteString("\nNow start it. Retire the old cluster if it can still run, and designate a new backup recipient.\n")
 	return b.String()

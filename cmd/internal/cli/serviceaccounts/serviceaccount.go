@@ -15,6 +15,7 @@ import (
 
 	"chancery/admin"
 	"chancery/admin/adminapi"
+	"chancery/admin/quorum"
 	"chancery/api/rbac"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/command"
@@ -299,8 +300,10 @@ func serviceAccountRevoke() *cobra.Command {
 	var r client.Remote
 	var body adminapi.ServiceAccountRevocation
 	c := &cobra.Command{
-		Use: "revoke NAME|ID", Short: "Revoke a service account's access immediately",
-		Example: "  chancery service-account revoke shop --reason leaked",
+		Use: "revoke NAME|ID", Short: "Revoke a service account's access, or the admin token, immediately",
+		Long: "The name admin-token revokes the admin token for good. The service accounts that it has created stop with it, unless they\n" +
+			"belong to the organisation.",
+		Example: "  chancery service-account revoke shop --reason leaked\n  chancery service-account revoke admin-token",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 {
 				return exit.Errorf(exit.Usage, "give one NAME or ID, as chancery service-account list shows it")
@@ -336,7 +339,7 @@ var idPattern = regexp.MustCompile(`^[0-9a-f]{16}$`)
 
 // idToRevoke returns the ID for a name or an ID.
 func idToRevoke(ctx context.Context, r *client.Remote, word string) (string, error) {
-	if idPattern.MatchString(word) {
+	if idPattern.MatchString(word) || word == quorum.AdminToken {
 		return word, nil
 	}
 	one, err := findAccount(ctx, r, word)
