@@ -24,7 +24,7 @@ func Copy(ctx context.Context, database, file string) error {
 	if source, ok := strings.CutPrefix(database, "sqlite:"); ok {
 		return copySQLite(ctx, source, file)
 	}
-	return withoutSecret(copyPostgres(ctx, database, file))
+	return explainConnection(database, copyPostgres(ctx, database, file))
 }
 
 // fromPostgres is the user_version of a copy that was made of a PostgreSQL database.

@@ -49,25 +49,32 @@ func TestWhatNoStorageReplaces(t *testing.T) {
 	}
 }
 
-// A database connection that could be intercepted is reported at startup.
-func TestExposedConnections(t *testing.T) {
-	for url, exposed := range map[string]bool{
-		"postgres://u@db.example/d":                              true,
-		"postgres://u@db.example/d?sslmode=disable":              true,
-		"postgres://u@db.example/d?sslmode=require":              true,
-		"postgres://u@db.example/d?sslmode=verify-full":          false,
-		"postgres://u@a.example,b.example/d?sslmode=verify-full": false,
-		"postgres://u@localhost,b.example/d":                     true,
-		"postgres://u@10.1.2.3/d":                                true,
-		"postgres://u@127.0.0.1/d":                               false,
-		"postgres://u@[::1]/d":                                   false,
-		"postgres://u@localhost/d":                               false,
-		"postgres://u@/d?host=/run/postgresql":                   false,
+func TestRemoteDatabaseNeedsVerifiedTLS(t *testing.T) {
+	t.Setenv("PGSSLMODE", "disable") // only the URL can choose a weaker mode
+
+	for _, c := range []struct {
+		url        string
+		byDefault  bool
+		unverified string
+	}{
+		{"postgres://u@db.example/d", true, ""},
+		{"postgres://u@db.example/d?application_name=ca", true, ""},
+		{"postgres://u@/d?host=a.example,b.example", true, ""},
+		{"postgres://u@localhost,b.example/d", true, ""},
+		{"postgres://u@10.1.2.3/d", true, ""},
+		{"postgres://u@db.example/d?sslmode=verify-full", false, ""},
+		{"postgres://u@db.example/d?sslmode=verify-ca", false, "db.example"},
+		{"postgres://u@db.example/d?sslmode=require", false, "db.example"},
+		{"postgres://u@localhost,b.example/d?sslmode=prefer", false, "b.example"},
+		{"postgres://u@db.example/d?sslmode=disable", false, "db.example"},
+		{"postgres://u@127.0.0.1/d?sslmode=disable", false, ""},
+		{"postgres://u@[::1]/d", false, ""},
+		{"postgres://u@localhost/d", false, ""},
+		{"postgres://u@/d?host=/run/postgresql", false, ""},
+		{"sqlite:/var/lib/chancery/chancery.db", false, ""},
 	} {
-		got := dbstore.Exposed(url)
-		if (len(got) > 0) != exposed {
-			t.Errorf("Exposed(%s) = %q, want a warning: %t", url, got, exposed)
-		}
+		expect.Equal(t, "DefaultsToVerifiedTLS("+c.url+")", dbstore.DefaultsToVerifiedTLS(c.url), c.byDefault)
+		expect.Equal(t, "UnverifiedHost("+c.url+")", dbstore.UnverifiedHost(c.url), c.unverified)
 	}
 }
 

@@ -56,7 +56,7 @@ func openPostgres(ctx context.Context, dsn string, without []string) (*Store, er
 	s.without = without
 	err := s.openPostgres(ctx, dsn)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("database: %w", withoutSecret(err)), s.Close())
+		return nil, errors.Join(fmt.Errorf("database: %w", explainConnection(dsn, err)), s.Close())
 	}
 	return s, nil
 }
@@ -74,7 +74,6 @@ func (s *Store) openPostgres(ctx context.Context, dsn string) error {
 	if s.risks, err = checkDurable(ctx, s.db.rwdb, s.without); err != nil {
 		return err
 	}
-	s.risks = append(s.risks, Exposed(dsn)...)
 	if err := checkNotSuperuser(ctx, s.db.rwdb); err != nil {
 		return err
 	}
@@ -161,7 +160,7 @@ const byKeys = "SET enable_seqscan = off"
 // openPool makes a pool for a URL, which may name several hosts: connections go to the host that accepts writes, so that a promoted standby
 // is found. Each begins with the statements of set.
 func openPool(dsn string, set ...string) (*sql.DB, error) {
-	c, err := pgx.ParseConfig(dsn)
+	c, err := parseURL(dsn)
 	if err != nil {
 		return nil, err
 	}
@@ -270,7 +269,7 @@ func snapshotPostgres(ctx context.Context, dsn string) (*Store, error) {
 	s := newStore(postgresDialect())
 	db, err := openPool(dsn)
 	if err != nil {
-		return nil, fmt.Errorf("database: %w", withoutSecret(err))
+		return nil, fmt.Errorf("database: %w", explainConnection(dsn, err))
 	}
 	s.db.rwdb = db // closed by Close, after the connection
 
@@ -282,7 +281,7 @@ func snapshotPostgres(ctx context.Context, dsn string) (*Store, error) {
 		s.db.ro, err = gorm.Open(postgres.New(postgres.Config{Conn: s.conn}), gormConfig(false))
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("database: %w", withoutSecret(err)), s.Close())
+		return nil, errors.Join(fmt.Errorf("database: %w", explainConnection(dsn, err)), s.Close())
 	}
 
 	return s, nil

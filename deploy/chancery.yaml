@@ -43,7 +43,7 @@ hsm:
 #   anchors:
 #     - file:/srv/other-disk/chancery/checkpoints
 #     - syslog:udp:loghost:514                      # each signed checkpoint, out of this machine's reach
-#   secret: credential:database-secret              # with PostgreSQL: keeps those who can write to it from getting access
+#   secret: credential:database-secret              # instead of the file that init creates beside the journal
 #   retain_personal: 7y                             # then clients' addresses and the like are erased
 
 # listen:

@@ -5,6 +5,17 @@ set -e
 programs=${PROGRAMS:-bin}
 prefix=$1
 root=${2:-}$prefix
+
+# An upgrade of a CA on this machine stops here if a step must come first. The check then exits with code 3.
+if [ -z "${2:-}" ] && [ -e "$root/bin/chancery" ] && [ -r /etc/chancery/chancery.yaml ] && [ "${CHANCERY_UPGRADE_CHECKED:-}" != yes ]; then
+	code=0
+	"$programs/chancery" config check --upgrade || code=$?
+	if [ $code = 3 ]; then
+		echo "install.sh: nothing was installed; take the steps above, or set CHANCERY_UPGRADE_CHECKED=yes" >&2
+		exit 1
+	fi
+fi
+
 folders="bin sbin lib/systemd/system share/man/man1 share/bash-completion/completions share/zsh/vendor-completions share/fish/vendor_completions.d share/doc/chancery/examples share/chancery/monitoring"
 for folder in $folders; do
 	mkdir -p "$root/$folder"

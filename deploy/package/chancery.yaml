@@ -16,6 +16,7 @@ description: |-
   a key in a verifiable audit log.
 
 scripts:
+  preinstall: package/preinstall.sh
   postinstall: package/postinstall.sh
   preremove: package/preremove.sh
   postremove: package/postremove.sh

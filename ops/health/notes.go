@@ -16,10 +16,6 @@ const (
 	// built-in profiles, or verifying files, does not count. See docs/operating/install.md.
 	noteFeaturesUnused = "features-unused"
 
-	// noteDatabaseUnprotected reports that database rows are not authenticated yet, because a node lacks the database secret or has not
-	// been upgraded. See docs/operating/database-secret.md.
-	noteDatabaseUnprotected = "database-unprotected"
-
 	// noteDatabaseAdopted reports that existing database rows were accepted without verification within the last 14 days. Review them
 	// once. See docs/operating/database-secret.md.
 	noteDatabaseAdopted = "database-adopted"

@@ -23,12 +23,18 @@ var DatabaseRows = &healthcheck.Kind{
 	Name: "database-rows", Job: healthcheck.Server, Event: event.LedgerAlarm, NotificationSubject: "tables at {node}",
 }
 
+// DatabaseTLS reports that the URL of a remote database chooses a weaker `sslmode` than `verify-full`. Anyone on the network path can then
+// pose as the database. See docs/operating/high-availability.md.
+var DatabaseTLS = &healthcheck.Kind{
+	Name: "database-tls", Job: healthcheck.Security, Event: event.ServerProblem, NotificationSubject: "database connection of {node}",
+}
+
 // Protection is how the database is protected against those who can write to it.
 type Protection struct {
-	LacksSecret bool
-	Waits       bool      // this node has the secret, and the database is not protected yet
-	Adopted     time.Time // when its rows were taken as they were; zero: never
-	ToReview    []string  // the kinds of these rows
+	UnverifiedHost string // a remote host for which the database URL chooses a weaker sslmode than verify-full
+
+	Adopted  time.Time // when its rows were taken as they were; zero: never
+	ToReview []string  // the kinds of these rows
 
 	Damaged   []string // tables
 	Unchecked error
@@ -79,24 +85,22 @@ func (e serverChecks) damagedTables() {
 }
 
 func (e serverChecks) protection() {
-	note := api.Note{
-		Check: noteDatabaseUnprotected,
-		Text:  "Anyone who can write to the database can get certificates, signatures and plaintext",
+	p := e.Protection
+	if p.UnverifiedHost != "" {
+		e.add(healthcheck.Finding{
+			Kind: DatabaseTLS, Severity: healthcheck.Warning, Subject: "database",
+			Text: phrase.Of("The connection to the database %s is not verified, and may be in plaintext", p.UnverifiedHost),
+			Remedy: phrase.Of("Put sslmode=verify-full&sslrootcert=FILE into the database URL, and restart: %s",
+				"sudoedit /etc/chancery/chancery.yaml"),
+		})
 	}
 
-	switch p := e.Protection; {
-	case p.LacksSecret:
-		note.Remedy = fmt.Sprintf("To give all nodes a database secret, follow %s", ProtectionPage)
-	case p.Waits:
-		note.Remedy = "The protection begins once all running nodes are upgraded and have the same database secret"
-	case e.Now.Sub(p.Adopted) < reviewTime:
-		note.Check = noteDatabaseAdopted
-		note.Text = fmt.Sprintf("On %s these database rows were accepted without verification: %s",
-			healthcheck.Date(p.Adopted), strings.Join(p.ToReview, ", "))
-		note.Remedy = fmt.Sprintf("Review them for entries that nobody requested; see %s", ProtectionPage)
-	default:
-		return
+	if e.Now.Sub(p.Adopted) < reviewTime {
+		e.report.Notes = append(e.report.Notes, api.Note{
+			Check: noteDatabaseAdopted,
+			Text: fmt.Sprintf("On %s these database rows were accepted without verification: %s",
+				healthcheck.Date(p.Adopted), strings.Join(p.ToReview, ", ")),
+			Remedy: fmt.Sprintf("Review them for entries that nobody requested; see %s", ProtectionPage),
+		})
 	}
-
-	e.report.Notes = append(e.report.Notes, note)
 }

@@ -15,7 +15,7 @@ import (
 	"chancery/test/kit/site"
 )
 
-var unprotectedBuild = flag.String("unprotected", "", "a build of chancery without the database secret, for BenchmarkProtection on SQLite")
+var unprotectedBuild = flag.String("unprotected", "", "a build of chancery without the database secret, for BenchmarkProtection")
 
 // mostForProtection is the goal for the CPU of a certificate with the database secret, as a ratio to that without it.
 const mostForProtection = 1.03
@@ -36,10 +36,11 @@ func BenchmarkProtection(b *testing.B) {
 		}
 	}
 
+	if *unprotectedBuild == "" {
+		b.Skip("name an earlier build with -unprotected")
+	}
+
 	b.Run("sqlite", func(b *testing.B) {
-		if *unprotectedBuild == "" {
-			b.Skip("name an earlier build with -unprotected")
-		}
 		plain := site.New(b)
 		plain.Program = *unprotectedBuild
 		compare(b, a.chancery("unprotected", nil, a.start(plain)), a.chancery("protected", nil, a.start(site.New(b))))

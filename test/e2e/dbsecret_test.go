@@ -412,24 +412,21 @@ func TestP14RehearsalNamesDamagedTables(t *testing.T) {
 	expect.Equal(t, "its exit code", code, 7)
 }
 
-func TestP14NodesGetTheSecretOneAfterTheOther(t *testing.T) {
+func TestP14FirstNodeCreatesTheSecretThatOthersNeed(t *testing.T) {
 	t.Parallel()
 	first := site.NewOn(t, pgcluster.New(t).Database())
 	first.WithoutSecret = true
 	first.Start()
-	second := first.AnotherNode("second")
-	second.Start()
-
 	token := newIssuingAccount(t, first)
-	awaitStatusSays(t, second, "database-unprotected")
-	expectIssues(t, "while one node lacks the secret", second, token)
 
-	first.Stop()
-	first.WithoutSecret = false
-	first.Start()
-	for _, node := range []*site.Site{first, second} {
-		expectIssues(t, "once both have it", node, token)
-		awaitStatusSays(t, node, "database-adopted")
-	}
-	first.AuditVerify()
+	second := first.AnotherNode("second")
+	second.WithoutSecret = true
+	second.Launch()
+	second.Wait(3)
+	expect.Contains(t, "the refusal of a further node", second.Log.String(), "Copy the file "+second.SecretFile())
+
+	site.CopyFile(t, first.SecretFile(), second.SecretFile())
+	second.Start()
+	expectIssues(t, "on the further node", second, token)
+	first.ExpectProtected()
 }

@@ -87,7 +87,7 @@ func TestReleasedDatabase(t *testing.T) {
 	}
 }
 
-// TestReleasedWithoutSecret has today's program continue with a PostgreSQL database that no secret has ever protected.
+// TestReleasedWithoutSecret has today's program adopt a PostgreSQL database that no secret has ever protected.
 func TestReleasedWithoutSecret(t *testing.T) {
 	t.Parallel()
 	forEachArchive(t, oldUnprotected, func(t *testing.T, release string) {
@@ -96,7 +96,10 @@ func TestReleasedWithoutSecret(t *testing.T) {
 		s.WithoutSecret = true
 		unpackOld(t, release, oldUnprotected, s.Dir)
 		c.Restore(s.DatabaseURL, filepath.Join(s.Dir, "dump"))
+
+		// A node that runs alone creates the secret, if the required step of the upgrade was skipped.
 		goesOn(s)
+		s.ExpectProtected()
 	})
 }
 
@@ -358,16 +361,6 @@ func TestRecordRelease(t *testing.T) {
 		s.Stop()
 		c.Dump(s.DatabaseURL, filepath.Join(s.Dir, "dump"))
 		pack(t, oldPostgres, s.Dir)
-	})
-
-	t.Run("database without a secret", func(t *testing.T) {
-		c := pgcluster.New(t)
-		s := site.NewOn(t, c.Database())
-		s.WithoutSecret = true
-		live(s)
-		s.Stop()
-		c.Dump(s.DatabaseURL, filepath.Join(s.Dir, "dump"))
-		pack(t, oldUnprotected, s.Dir)
 	})
 
 	t.Run("shards", func(t *testing.T) {

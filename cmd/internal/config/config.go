@@ -396,7 +396,7 @@ type LedgerConfig struct {
 	RetainPersonal string `yaml:"retain_personal,omitempty"`
 
 	// Secret is a reference to the database secret, which must be the same on all nodes. By default the secret is in the file whose
-	// name is the journal's path followed by `.secret`. Only a server on SQLite creates that file. See
+	// name is the journal's path followed by `.secret`. A new CA creates that file. See
 	// docs/operating/database-secret.md.
 	Secret string `yaml:"secret,omitempty"`
 

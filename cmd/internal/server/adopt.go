@@ -50,9 +50,6 @@ func AdoptRows(ctx context.Context, cfg *config.Config, o Options, asked Adoptio
 // disk that is not mounted, a journal or secret that a refused command has left would make the next start trust the database.
 func (s *storage) prepareAdoption(ctx context.Context, marked protection.Position) error {
 	needsSecret := s.secret == nil
-	if needsSecret && s.db.Shared() {
-		return exit.Errorf(exit.Config, "config: this node has no database secret; name one in ledger.secret")
-	}
 	if needsSecret {
 		s.secret = newDatabaseSecret()
 	}

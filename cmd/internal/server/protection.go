@@ -43,10 +43,8 @@ func (s *storage) protectDatabase(ctx context.Context) (err error) {
 		}
 	}
 
-	// Only a single node can make up its own.
-	if s.secret == nil && !s.db.Shared() && (isFirstSecret || asItIs) {
-		s.secret = newDatabaseSecret()
-		if err := s.writeSecret(); err != nil {
+	if s.secret == nil && (isFirstSecret || asItIs) {
+		if err := s.createSecret(ctx); err != nil {
 			return err
 		}
 	}
@@ -61,6 +59,21 @@ func (s *storage) protectDatabase(ctx context.Context) (err error) {
 	return s.withProtectionRemedy(err)
 }
 
+// createSecret creates the secret of a database that has none. All nodes need the same, so no other node may be running.
+func (s *storage) createSecret(ctx context.Context) error {
+	running, err := s.db.RunningNodes(ctx)
+	if err != nil {
+		return err
+	}
+	if running > 1 { // this process is one
+		return exit.Errorf(exit.Config, "this node has no database secret, and other nodes are running. Copy %s from one of them. "+
+			"If they have none, stop them, and this node creates it; see %s", s.cfg.SecretFile(), health.ProtectionPage)
+	}
+
+	s.secret = newDatabaseSecret()
+	return s.writeSecret()
+}
+
 func newDatabaseSecret() []byte { return fmt.Appendf(nil, "%x", random(32)) }
 
 func (s *storage) writeSecret() error {
@@ -70,11 +83,10 @@ func (s *storage) writeSecret() error {
 	return nil
 }
 
-// mayBeUpgrade reports whether a database without protection may be from an earlier version. It is not if the only node has no journal,
-// which an upgraded node has. Somebody may then have removed the protection while the journals' disk was not mounted.
+// mayBeUpgrade reports whether a database without protection may be from an earlier version. It is not if this node has no journal, which
+// an upgraded node has. Somebody may then have removed the protection, for a new node or while the journals' disk was not mounted.
 func (s *storage) mayBeUpgrade() bool {
-	mayBeNewNode := s.db.Shared() || s.afterDisaster || s.dev
-	return mayBeNewNode || s.journal.Base() > 0
+	return s.afterDisaster || s.dev || s.journal.Base() > 0
 }
 
 func (s *storage) checkLedgerIsEmpty(ctx context.Context) error {
@@ -96,6 +108,10 @@ func (s *storage) withProtectionRemedy(err error) error {
 	case errors.Is(err, protection.ErrOtherSecret) && s.secret != nil:
 		return exit.Errorf(exit.Config, "%w: %s holds another one. See %s",
 			err, cmp.Or(s.cfg.Ledger.Secret, s.cfg.SecretFile()), health.ProtectionPage)
+	case errors.Is(err, protection.ErrOtherSecret) && s.db.Shared():
+		return exit.Errorf(exit.Config, "%w. Copy the file %s from another node to the same path here, or mount the journals' disk. "+
+			"If the other nodes set ledger.secret, set it here too. If the secret is lost, see %s",
+			err, s.cfg.SecretFile(), health.ProtectionPage)
 	case errors.Is(err, protection.ErrOtherSecret):
 		return exit.Errorf(exit.Config, "%w. Mount the journals' disk, name the database secret in ledger.secret, or put it into %s. "+
 			"If it is lost, see %s", err, s.cfg.SecretFile(), health.ProtectionPage)
@@ -105,47 +121,32 @@ func (s *storage) withProtectionRemedy(err error) error {
 	return err
 }
 
-// adoptRows protects a database that has had no protection, and reports whether nothing is left to do.
-func (s *storage) adoptRows(ctx context.Context) (done bool) {
-	if s.secret == nil || s.db.Protection().Protected() {
-		return true
-	}
+// adoptionAttempts bounds the attempts to adopt a database whose rows other nodes keep changing.
+const adoptionAttempts = 10
 
-	err := s.db.Adopt(ctx, s.ledger, "the first start with this database secret")
-	switch {
-	case err == nil:
-		s.log.Warn("the database's rows were accepted as they are, and are protected from now on; review them",
-			"rows", strings.Join(s.db.ToReview(), ", "), "see", health.ProtectionPage)
-	case errors.Is(err, dbstore.ErrNodesLackSecret), errors.Is(err, audit.ErrConflict), ctx.Err() != nil:
-	default:
-		s.log.Error("the database is not protected yet", "err", err)
-	}
-	return err == nil
-}
-
-// awaitAdoption waits until all running nodes have been upgraded and given the secret.
-func (s *storage) awaitAdoption(ctx context.Context) error {
-	for {
-		select {
-		case <-ctx.Done():
+// adoptOldDatabase protects the database of an earlier version that has had no protection. No node serves before that has happened.
+func (s *storage) adoptOldDatabase(ctx context.Context) error {
+	for attempt := 1; !s.db.Protection().Protected(); attempt++ {
+		err := s.db.Adopt(ctx, s.ledger, "the first start with this database secret")
+		switch {
+		case err == nil:
+			s.log.Warn("the database's rows were accepted as they are, and are protected from now on; review them",
+				"rows", strings.Join(s.db.ToReview(), ", "), "see", health.ProtectionPage)
 			return nil
-		case <-time.After(s.cfg.SweepInterval()):
-		}
-
-		if s.adoptRows(ctx) {
-			return nil
+		case errors.Is(err, dbstore.ErrNodesLackSecret):
+			return exit.Errorf(exit.Config, "the database cannot be protected: %w. Stop them, or restart them with a copy of %s; see %s",
+				err, cmp.Or(s.cfg.Ledger.Secret, s.cfg.SecretFile()), health.ProtectionPage)
+		case !errors.Is(err, audit.ErrConflict) || attempt == adoptionAttempts:
+			return fmt.Errorf("protecting the database: %w", err)
 		}
 	}
+	return nil
 }
 
 // protectionFacts returns what health reports of the protection.
 func (s *servingCA) protectionFacts() health.Protection {
 	state := s.db.Protection()
-	facts := health.Protection{
-		LacksSecret: s.secret == nil && !s.dev,
-		Waits:       s.secret != nil && !state.Protected(),
-		ToReview:    s.db.ToReview(),
-	}
+	facts := health.Protection{ToReview: s.db.ToReview(), UnverifiedHost: s.unverifiedHost}
 	if state.Adopted > 0 {
 		facts.Adopted = time.Unix(state.Adopted, 0)
 	}

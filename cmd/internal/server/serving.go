@@ -74,7 +74,9 @@ const crlPatience = 5 * time.Second
 
 // serve runs the CA until ctx is done, then finishes what is in flight. It calls ready when the listeners answer.
 func (s *openCA) serve(ctx context.Context, l listeners, page landing.Page, shortcuts *devShortcuts, ready func()) error {
-	s.adoptRows(ctx)
+	if err := s.adoptOldDatabase(ctx); err != nil {
+		return err
+	}
 
 	shell := s.shell(page)
 	page.Program = shell.Program("chancery")
@@ -173,7 +175,6 @@ func (s *servingCA) loops() []feature.Loop {
 		s.ledger.RunRefusals,
 		s.ledger.RunRetention,
 		s.sweeper.Run,
-		s.awaitAdoption,
 		s.tables.runProtected,
 		s.tables.runTagged,
 		s.archiver.Run,

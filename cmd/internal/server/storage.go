@@ -16,6 +16,7 @@ import (
 	"chancery/cmd/features"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/database"
+	"chancery/dbstore"
 	"chancery/dbstore/tables"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol"
@@ -39,10 +40,12 @@ type storage struct {
 	checkpointSources []checkpointSource
 	backupWriter      *sets.Keeper // gets the last update when the storage is closed; nil unless this node has served
 
-	secret        []byte    // of the database; nil: this node has none
-	adoption      *Adoption // the operator has the database taken as it is; nil: not so
-	repair        *repair   // the operator has the database repaired; nil: not so
-	afterDisaster bool      // the officers have decided to continue, even if the folder of the journals is lost
+	secret         []byte    // of the database; nil: this node has none
+	adoption       *Adoption // the operator has the database taken as it is; nil: not so
+	repair         *repair   // the operator has the database repaired; nil: not so
+	unverifiedHost string    // see [dbstore.UnverifiedHost]; "" in development mode
+
+	afterDisaster bool // the officers have decided to continue, even if the folder of the journals is lost
 
 	// dependsOnKey says what in the CA still needs a key. The cluster asks that and the CA needs the cluster, so the CA sets it.
 	dependsOnKey func(name string) string
@@ -85,6 +88,9 @@ func (s *storage) openLedger(ctx context.Context) (err error) {
 	}
 	for _, r := range risks {
 		s.log.Warn(r)
+	}
+	if !s.dev {
+		s.unverifiedHost = dbstore.UnverifiedHost(s.cfg.Database)
 	}
 
 	if s.journal, err = audit.OpenJournal(s.cfg.Ledger.Journal); err != nil {

@@ -1,7 +1,7 @@
 // Package upgrade lists the steps that an upgrade to this program needs on one installation.
 //
 // A change that needs a step adds it here, with the condition under which it applies. The changelog lists all steps, including
-// those that cannot be detected on the server.
+// those that cannot be detected on the server. deploy/package/preinstall.sh must recognize each required step.
 package upgrade
 
 import (
@@ -48,6 +48,10 @@ type check struct {
 	cfg      *config.Config
 	features feature.Set
 	users    admin.History
+
+	lacksSecret  bool // this node has no database secret
+	unprotected  bool // no secret protects the database yet
+	runningNodes int
 }
 
 // Check reads a snapshot of the installation's database.
@@ -60,6 +64,9 @@ func Check(ctx context.Context, cfg *config.Config, db *tables.Store) (plan Plan
 		return plan, err
 	}
 	if c.users, err = db.Users().UserLists(ctx); err != nil {
+		return plan, err
+	}
+	if err := c.readProtection(ctx, db); err != nil {
 		return plan, err
 	}
 	return c.plan(), nil
@@ -75,6 +82,8 @@ func (c *check) plan() Plan {
 		}
 		release.steps(c)
 	}
+
+	c.databaseSecret()
 	return c.Plan
 }
 
@@ -125,8 +134,6 @@ func (c *check) from030() {
 	add(&c.Before, c.signsFiles(), "Add --replace to builds that re-sign rpm or deb packages or kernel modules, "+
 		"and --detached to keep detached signatures for newly supported formats")
 
-	add(&c.After, !strings.HasPrefix(c.cfg.Database, "sqlite:"),
-		"Give every node the database secret; see docs/operating/high-availability.md#postgresql")
 	add(&c.After, true, "Review the existing rows, which are trusted as they are; see docs/operating/database-secret.md#review-the-rows")
 	add(&c.After, c.cfg.CfsslAuth || c.ExternalKeys, "Old copies of the database have external account keys and cfssl_auth tokens "+
 		"in plaintext. If others could read a copy, replace them")
@@ -158,6 +165,7 @@ func (c *check) from040() {
 
 func (c *check) from050() {
 	defer c.namesAndSignatures()
+	c.databaseTLS()
 	c.adminToken()
 
 	add(&c.Before, true, "Replace the old names of commands and flags in your scripts; see \"Removed names\" in the changelog")

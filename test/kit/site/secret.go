@@ -16,7 +16,7 @@ import (
 	"chancery/test/kit/program"
 )
 
-// DatabaseSecret is what all nodes on PostgreSQL get. A server on SQLite makes its own.
+// DatabaseSecret is what all nodes on PostgreSQL get, so that none needs a copy from the first.
 const DatabaseSecret = "4f1d6c0b9a8e7d3c2b1a0f9e8d7c6b5a"
 
 // SecretFile is where the node has its database secret.

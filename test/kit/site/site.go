@@ -33,7 +33,7 @@ type Site struct {
 	MayAlarm    string   // text of an alarm that has a cause, but comes only if the test runs long enough
 	AuditorArgs []string // for chancery-verify
 
-	WithoutSecret bool // a node on PostgreSQL gets no database secret
+	WithoutSecret bool // a node on PostgreSQL is not given the database secret
 
 	Cmd      *exec.Cmd
 	launched time.Time

@@ -20,6 +20,10 @@ func checkUpgrade(ctx context.Context, out io.Writer, cfg *config.Config) error 
 	}
 
 	db, err := tables.OpenSnapshot(ctx, cfg.Database)
+	if step := upgrade.TLSStep(cfg); err != nil && step != "" {
+		printSection(out, "Required before the upgrade", []string{step})
+		return exit.Errorf(exit.Config, "do not upgrade yet: %w", err)
+	}
 	if err != nil {
 		return err
 	}
@@ -29,11 +33,13 @@ func checkUpgrade(ctx context.Context, out io.Writer, cfg *config.Config) error 
 	if err != nil {
 		return fmt.Errorf("database: %w", err)
 	}
-	if plan.From == "" {
+	if plan.From == "" && len(plan.Required) == 0 {
 		return plaintext.Printf(out, "The upgrade needs no extra steps.\n")
 	}
 
-	plaintext.Printf(out, "The database is from version %s.\n", plan.From)
+	if plan.From != "" {
+		plaintext.Printf(out, "The database is from version %s.\n", plan.From)
+	}
 	printSection(out, "Required before the upgrade", plan.Required)
 	printSection(out, "Review before the upgrade", plan.Before)
 	printSection(out, "After the upgrade", plan.After)

@@ -277,7 +277,7 @@ func serviceAccountCfsslKey() *cobra.Command {
 		Use: "cfssl-key --token-file FILE", Short: "Print the cfssl auth key for an API token", Args: command.NoArgs,
 		Example: "  chancery service-account cfssl-key --token-file ci.token",
 		Long: "Write it into auth_keys of cfssl's configuration (type standard). The server accepts it if its configuration has\n" +
-			"cfssl_auth: true. If the server has no database secret, anyone who can read its database can derive the key.",
+			"cfssl_auth: true.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			b, err := command.ReadFile(file)
 			if err != nil {
