@@ -18,7 +18,7 @@ type Purpose struct {
 
 	// Listed is its place, from 1, among the purposes for which officers can request a key. With 0 they cannot.
 	Listed int
-	// InForm is its place, from 1, in the console's forms, which offer these Algorithms; the first is the default.
+	// InForm is its place, from 1, in the console's forms, which offer these Algorithms; see [Purpose.DefaultAlgorithm].
 	InForm     int
 	Algorithms []string
 	// CheckAlgorithm refuses an algorithm that such a key could never sign with; it may be nil.
@@ -43,6 +43,14 @@ type Purpose struct {
 	// These are the sentences that officers are told besides the sentences for every key. IfExported may be nil.
 	IfRotated, IfRetired, IfDestroyed []phrase.Phrase
 	IfExported                        func(key string, version int) []phrase.Phrase
+}
+
+// DefaultAlgorithm returns the algorithm of a new key for which none is specified: the first of Algorithms, or "".
+func (p Purpose) DefaultAlgorithm() string {
+	if len(p.Algorithms) == 0 {
+		return ""
+	}
+	return p.Algorithms[0]
 }
 
 // ProfileOf returns the profile under which this CA certifies one key, or "".

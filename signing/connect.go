@@ -32,9 +32,8 @@ func accountTemplate() connect.Template {
 		Purposes: []string{
 			audit.PurposeCode.String(), audit.PurposeDocument.String(), audit.PurposeDigest.String(), audit.PurposeOpenPGP.String(),
 		},
-		Algorithm: "P-256",
-		NewKey:    newKey,
-		Lines:     connectionLines,
+		NewKey: newKey,
+		Lines:  connectionLines,
 	}
 }
 

@@ -21,6 +21,7 @@ func purposes() []feature.Purpose {
 		phrase.Of("Its certificates for signing are revoked, so only signatures with a timestamp stay valid"),
 	}
 	usual := feature.UsualAlgorithms()
+	forCode := []string{"RSA-3072", "RSA-4096", "P-256", "P-384"} // every format accepts RSA-3072
 	forDigests := []string{"P-521", "RSA-2048", "RSA-PSS-2048", "RSA-PSS-3072", "RSA-PSS-4096", keyalg.Ed25519}
 
 	all := []feature.Purpose{
@@ -30,7 +31,7 @@ func purposes() []feature.Purpose {
 			IfExported:  signsAnything,
 		},
 		{
-			ID: audit.PurposeCode, Listed: 2, InForm: 2, Algorithms: usual, RevokedWithKey: true,
+			ID: audit.PurposeCode, Listed: 2, InForm: 2, Algorithms: forCode, RevokedWithKey: true,
 			IfRotated:   []phrase.Phrase{phrase.Of("If it signs an Android app, devices will refuse that app's updates")},
 			IfDestroyed: certificatesEnd,
 			IfExported:  signsAnything,

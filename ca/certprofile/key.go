@@ -212,10 +212,13 @@ func PublicKeyBits(spki []byte) ([]byte, error) {
 // CheckAlgorithm refuses an HSM key algorithm that the named profile does not certify.
 func (s *Spec) CheckAlgorithm(profile, algorithm string) error {
 	key, _, _ := strings.Cut(algorithm, "-SHA")
-	if kind := KeyAlgorithm(strings.Replace(key, "RSA-PSS-", "RSA-", 1)); !slices.Contains(s.Keys, kind) {
+	if !s.AllowsKey(strings.Replace(key, "RSA-PSS-", "RSA-", 1)) {
 		return refusal.New(refusal.BadPublicKey, "algorithm",
 			"algorithm %s: the profile %s certifies %v only, and without a certificate the key signs nothing; choose one of these, "+
 				"or change the profile first", algorithm, profile, s.Keys)
 	}
 	return nil
 }
+
+// AllowsKey reports whether the profile certifies a type of key, such as P-384.
+func (s *Spec) AllowsKey(kind string) bool { return slices.Contains(s.Keys, KeyAlgorithm(kind)) }

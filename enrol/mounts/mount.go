@@ -24,6 +24,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/certprofile"
 	"chancery/enrol/namerules"
+	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/jsondoc"
 	"chancery/internal/period"
 	"chancery/internal/refusal"
@@ -287,7 +288,7 @@ func (m *Mount) RequesterLists() (lists []requesters.List) {
 }
 
 // devMount is the mount of a development CA, until officers define a mount at that path.
-const devMount = `{"roles": {"default": {"requesters": ["*"], "names": ["*"], "generate_key": "RSA-2048"}}}`
+var devMount = `{"roles": {"default": {"requesters": ["*"], "names": ["*"], "generate_key": "` + keyalg.Best() + `"}}}`
 
 // MountsOf reads the mounts of a set of policies.
 func MountsOf(set *policy.Set, dev bool) (all []*Mount) {

@@ -118,6 +118,11 @@ func (p Profile) Has(algorithm string) bool {
 	return !slices.Contains(p.Lacks, algorithm) && !keyalg.Among(p.Lacks, algorithm)
 }
 
+// Offers reports whether the device can generate keys of an algorithm, as far as that is known.
+func (p Profile) Offers(algorithm string) bool {
+	return p.Has(algorithm) && p.Vendor().Offers(algorithm)
+}
+
 // CheckKey reports why the device could not hold a key.
 func (p Profile) CheckKey(name, algorithm string) error {
 	switch {

@@ -108,12 +108,20 @@ type ShareRequest struct {
 // key's request.
 func (l HSMList) Without(algorithm string, named []string) (out []string) {
 	for _, m := range l.HSMs {
-		wanted := slices.Contains(named, m.Name) || len(named) == 0 && m.Role == hsmstore.RoleAll
-		if wanted && keyalg.IsMLDSA(algorithm) && !m.Profile.Has(algorithm) {
+		if m.wouldHold(named) && keyalg.IsMLDSA(algorithm) && !m.Profile.Has(algorithm) {
 			out = append(out, m.Name)
 		}
 	}
 	return out
+}
+
+// AllOffer reports whether every HSM that would hold a new key can generate it with an algorithm. named is as for [HSMList.Without].
+func (l HSMList) AllOffer(algorithm string, named []string) bool {
+	return !slices.ContainsFunc(l.HSMs, func(m HSM) bool { return m.wouldHold(named) && !m.Profile.Offers(algorithm) })
+}
+
+func (m HSM) wouldHold(named []string) bool {
+	return slices.Contains(named, m.Name) || len(named) == 0 && m.Role == hsmstore.RoleAll
 }
 
 // CandidateList names the HSMs that are configured but not in the cluster.

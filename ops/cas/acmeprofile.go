@@ -177,5 +177,5 @@ func withMembers(document jsontext.Value, members map[string]any) (jsontext.Valu
 
 // NeedsPolicies reports whether the snapshot must have them.
 func (c *Ceremony) NeedsPolicies() bool {
-	return slices.ContainsFunc(c.Steps, func(s Step) bool { return s.acmeProfile != nil })
+	return slices.ContainsFunc(c.Steps, func(s Step) bool { return s.acmeProfile != nil || s.choosesAlgorithm })
 }

@@ -82,7 +82,7 @@ func TestAnIntermediateFollowsAnMLDSAParent(t *testing.T) {
 `)
 
 	h := &Snapshot{Issuers: []api.Issuer{{Name: "earlier", Key: "k"}}, Keys: []hsmapi.Key{{Name: "k", Algorithm: "ML-DSA-44"}}}
-	for i, want := range []string{"ML-DSA-87", "ML-DSA-65", "ML-DSA-65", "P-256", "P-384"} {
+	for i, want := range []string{"ML-DSA-87", "ML-DSA-65", "ML-DSA-65", "P-384", "P-384"} {
 		if got := c.Steps[i].ParametersFor(h).(admin.IssuerParameters).Algorithm; got != want {
 			t.Errorf("%s: %s, want %s", c.Steps[i].What, got, want)
 		}

@@ -48,8 +48,8 @@ type Step struct {
 	// Done reports whether the hierarchy shows the step as carried out, and as what.
 	Done func(*Snapshot) (result string, done bool, err error)
 
-	followsParent bool             // an intermediate without an algorithm: below ML-DSA, it gets [belowMLDSA]
-	acmeProfile   *acmeProfileStep // its parameters follow from the policies
+	choosesAlgorithm bool             // an issuer without an algorithm; see [Snapshot.defaultAlgorithm]
+	acmeProfile      *acmeProfileStep // its parameters follow from the policies
 }
 
 // belowMLDSA is the default algorithm of a CA whose parent has ML-DSA. A classical one would defeat the parent's purpose.
@@ -134,9 +134,10 @@ func parseCeremony(text []byte, kinds feature.PolicyKinds) (*Ceremony, error) {
 		if err != nil {
 			return nil, fmt.Errorf("step %d: %w", i+1, err)
 		}
-		if p, ok := step.Parameters.(admin.IssuerParameters); ok && step.followsParent && keyalg.IsMLDSA(c.algorithmOf(p.Parent)) {
+		if p, ok := step.Parameters.(admin.IssuerParameters); ok && step.choosesAlgorithm && keyalg.IsMLDSA(c.algorithmOf(p.Parent)) {
 			p.Algorithm = belowMLDSA
 			step.Parameters = p
+			step.choosesAlgorithm = false
 		}
 
 		if r := step.acmeProfile; r != nil {
@@ -199,7 +200,7 @@ func parseStep(one map[string]any) (s Step, err error) {
 		if r.Issuer != "" {
 			return s, errors.New("root: it is self-signed; leave issuer out, or make it an intermediate")
 		}
-		s.setIssuer(r, r.Name, "root", "P-384")
+		s.setIssuer(r, r.Name, "root")
 
 	case "intermediate":
 		var r CAStep
@@ -289,8 +290,8 @@ func parseStep(one map[string]any) (s Step, err error) {
 
 // Intermediate returns the step that creates an intermediate CA with its key.
 func Intermediate(r CAStep) Step {
-	s := Step{Kind: "intermediate", followsParent: r.Algorithm == ""}
-	s.setIssuer(r, r.Issuer, "issuing", "P-256")
+	s := Step{Kind: "intermediate"}
+	s.setIssuer(r, r.Issuer, "issuing")
 	return s
 }
 
@@ -310,13 +311,11 @@ func (s *Step) NewKey() string {
 }
 
 // setIssuer makes the step of a CA with its key.
-func (s *Step) setIssuer(r CAStep, parent, profile, algorithm string) {
+func (s *Step) setIssuer(r CAStep, parent, profile string) {
 	if r.Profile != "" {
 		profile = r.Profile
 	}
-	if r.Algorithm != "" {
-		algorithm = r.Algorithm
-	}
+	s.choosesAlgorithm = r.Algorithm == ""
 
 	s.What, s.Action = s.Kind+" "+r.Name, admin.MakeIssuer
 	p := admin.IssuerParameters{
@@ -324,7 +323,7 @@ func (s *Step) setIssuer(r CAStep, parent, profile, algorithm string) {
 		Parent:    parent,
 		Profile:   profile,
 		Subject:   r.Subject,
-		Algorithm: algorithm,
+		Algorithm: cmp.Or(r.Algorithm, keyalg.Best()),
 		HSMs:      r.HSMs,
 		Permit:    r.Permit,
 		Deny:      r.Deny,
@@ -412,8 +411,8 @@ func (c *Ceremony) WritePlan(w io.Writer, h *Snapshot) error {
 func (s *Step) ParametersFor(h *Snapshot) any {
 	if p, ok := s.Parameters.(admin.IssuerParameters); ok {
 		p.KeyThere = h.hasUsableKey(p.Name, audit.PurposeIssuer)
-		if s.followsParent && h.signsWithMLDSA(p.Parent) {
-			p.Algorithm = belowMLDSA
+		if s.choosesAlgorithm {
+			p.Algorithm = h.defaultAlgorithm(p)
 		}
 		return p
 	}
@@ -425,6 +424,21 @@ func (s *Step) ParametersFor(h *Snapshot) any {
 	}
 
 	return s.Parameters
+}
+
+// defaultAlgorithm returns the algorithm of an issuer for which none was specified. A key that exists already keeps its own.
+func (h *Snapshot) defaultAlgorithm(p admin.IssuerParameters) string {
+	if p.KeyThere {
+		return h.Keys[slices.IndexFunc(h.Keys, func(k hsmapi.Key) bool { return k.Name == p.Name })].Algorithm
+	}
+	if h.signsWithMLDSA(p.Parent) {
+		return belowMLDSA
+	}
+
+	profile := profileIn(h.Policies.Policies, p.Profile)
+	return keyalg.Preferred(func(algorithm string) bool {
+		return hsmapi.HSMList{HSMs: h.HSMs}.AllOffer(algorithm, p.HSMs) && (profile == nil || profile.AllowsKey(algorithm))
+	})
 }
 
 // newKeyOf returns algorithm and named HSMs of the key that a step generates, if it does.

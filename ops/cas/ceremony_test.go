@@ -4,7 +4,14 @@ import (
 	"encoding/json"
 	"testing"
 
+	"chancery/admin"
+	"chancery/admin/adminapi"
+	"chancery/ca"
+	"chancery/ca/certprofile"
 	"chancery/cmd/features"
+	"chancery/hsmstore"
+	"chancery/hsmstore/device"
+	"chancery/hsmstore/hsmapi"
 	"chancery/ops/requests"
 	"chancery/test/kit/expect"
 )
@@ -50,3 +57,32 @@ func TestCeremonyWithMissingValue(t *testing.T) {
 }
 
 var kinds = features.All().PolicyKinds()
+
+func TestDefaultAlgorithmOfAnIssuer(t *testing.T) {
+	noP384 := hsmapi.HSM{Name: "small", Profile: device.Profile{Lacks: []string{"P-384"}}}
+	offline := noP384
+	offline.Role = hsmstore.RoleOffline
+
+	rsaOnly := *certprofile.Builtin()["issuing"]
+	rsaOnly.Keys = []certprofile.KeyAlgorithm{"RSA-4096", "RSA-3072"}
+	document, err := json.Marshal(rsaOnly.Spec)
+	expect.Outcome(t, "encoding the profile", err, "")
+	policies := adminapi.PolicyList{Policies: []adminapi.Policy{{Kind: ca.ProfilePolicy, Name: "issuing", Document: document}}}
+
+	left := hsmapi.Key{Name: "lab", Purpose: "issuer", State: "usable", Algorithm: "P-256"}
+
+	for name, c := range map[string]struct {
+		in          Snapshot
+		asked, want string
+	}{
+		"no limits":                          {want: "P-384"},
+		"an HSM that lacks P-384":            {in: Snapshot{HSMs: []hsmapi.HSM{noP384}}, want: "P-256"},
+		"such an HSM that gets no key":       {in: Snapshot{HSMs: []hsmapi.HSM{offline}}, want: "P-384"},
+		"a profile for RSA":                  {in: Snapshot{Policies: policies}, want: "RSA-3072"},
+		"a key that an interrupted run left": {in: Snapshot{Keys: []hsmapi.Key{left}}, want: "P-256"},
+		"a specified algorithm":              {in: Snapshot{HSMs: []hsmapi.HSM{noP384}}, asked: "RSA-4096", want: "RSA-4096"},
+	} {
+		step := Intermediate(CAStep{Name: "lab", Issuer: "root", Algorithm: c.asked})
+		expect.Equal(t, "the algorithm with "+name, step.ParametersFor(&c.in).(admin.IssuerParameters).Algorithm, c.want)
+	}
+}

@@ -24,7 +24,7 @@ func (c *Ceremony) ForRehearsal(h *Snapshot) *Ceremony {
 		made[name] = true
 		var s Step
 		s.Kind = "root"
-		s.setIssuer(CAStep{Name: name, Subject: dn.Name{{Type: dn.CN, Value: "Stand-in for " + name}}}, name, "root", "P-384")
+		s.setIssuer(CAStep{Name: name, Subject: dn.Name{{Type: dn.CN, Value: "Stand-in for " + name}}}, name, "root")
 		out.Steps = append(out.Steps, s)
 	}
 

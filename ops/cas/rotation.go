@@ -284,7 +284,7 @@ func successorStep(h *Snapshot, policies []adminapi.Policy, old api.Issuer, to, 
 	}
 
 	s.Kind = "intermediate"
-	s.setIssuer(p, p.Issuer, "issuing", "P-256")
+	s.setIssuer(p, p.Issuer, "issuing")
 	return s, nil
 }
 

@@ -33,7 +33,7 @@ func Evaluate(f *Facts) *Report {
 		issuers.successors, issuers.unfinishedRotations, j.fixes,
 		revocation.crls, revocation.responders, revocation.deliveries, revocation.escaped,
 		keys.quotas, keys.keys, features.addAllDeclared, keys.rotations,
-		backups.recoveryLosses, backups.restore, backups.archive,
+		backups.recoveryLosses, backups.restore, backups.archive, backups.recoveryKeys,
 		access.https, access.credentials, access.adminToken, access.policyMistakes, access.endpoints, access.renewals,
 		j.qualifySummaries, security.secretsLeft, security.unusedFeatures, server.oneUser, server.signingLimits, server.protection,
 	} {

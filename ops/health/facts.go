@@ -110,6 +110,8 @@ type Stored struct {
 	Chains          Chains
 	AdminToken      admintoken.State
 
+	HasClassicRecoveryKey bool // see [sets.Keys.HasClassic]
+
 	Evaluators []func(*healthcheck.Present) healthcheck.Verdict // the evaluators of the features, each with the facts that it has collected
 	Use        Use                                              // empty in development
 }

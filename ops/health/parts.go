@@ -64,6 +64,7 @@ type Parts struct {
 	SignerFolder protocol.SignerFolder // "" in an installation without a separate signer
 	BackupDir    string
 	LossesFile   string
+	RecoveryKeys func() (sets.Keys, error)
 	WantsSets    bool // nothing else backs the database up
 	HTTPS        func() OwnCertificate
 	Archive      func() archiver.State
@@ -167,6 +168,9 @@ func (p *Parts) Stored(ctx context.Context) (s Stored, err error) {
 	}
 	s.Begun = genesis.Time
 	s.Settings = p.LoadSettings()
+
+	keys, _ := p.RecoveryKeys() // the backups report a key that cannot be read
+	s.HasClassicRecoveryKey = !p.Dev && keys.HasClassic()
 
 	if s.Unfinished, err = p.Unfinished(ctx); err != nil {
 		return s, err

@@ -228,7 +228,8 @@ func (s *Service) findOrGenerate(p *connect.Plan) error {
 		if p.Template.ExistingKey {
 			return connect.Refuse("key", "there is no key %s, so there is nothing to decrypt; check the name", refusal.Clip(p.Key))
 		}
-		p.Purpose, p.Algorithm = cmp.Or(p.Purpose, purposes[0]), cmp.Or(p.Algorithm, p.Template.Algorithm)
+		p.Purpose = cmp.Or(p.Purpose, purposes[0])
+		p.Algorithm = cmp.Or(p.Algorithm, p.Template.Algorithm, s.Declared.Purposes().Named(p.Purpose).DefaultAlgorithm())
 		p.Generate = []string{p.Key}
 		return nil
 	}

@@ -22,8 +22,8 @@ func TestAlgorithms(t *testing.T) {
 
 	line.Run(0, "cert", "revoke", "--search", "gone.corp", "--cause", "superseded")
 	tables := line.Run(0, "algorithms")
-	if !regexp.MustCompile(`issuing +mtls +P-256 +ECDSA-SHA384 +no +2 `).MatchString(tables) {
-		t.Errorf("want a row of two mtls certificates with P-256 in:\n%s", tables)
+	if !regexp.MustCompile(`issuing +mtls +P-384 +ECDSA-SHA384 +no +2 `).MatchString(tables) {
+		t.Errorf("want a row of two mtls certificates with P-384 in:\n%s", tables)
 	}
 
 	t.Log(tables)

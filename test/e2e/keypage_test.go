@@ -59,7 +59,7 @@ func TestKeyPage(whole *testing.T) {
 		ask("#draft")
 		d.Open("keys/new")
 		d.Do(site.Enter("#name", "release"), browse.Click(`[name="purpose"][value="code"]`),
-			browse.Until(`document.getElementById('algorithm').textContent.includes('P-256')`))
+			browse.Until(`document.getElementById('algorithm').textContent.includes('RSA-3072')`))
 		ask("#draft")
 		s.Command(0, "sign", s.TempFile("a.txt", "one"), "--key", "release")
 		await.Until(t, "the key is backed up", func() bool {

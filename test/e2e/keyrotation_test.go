@@ -80,7 +80,7 @@ func TestKeysRotate(whole *testing.T) {
 	first, second := s.TempFile("first.txt", "one"), s.TempFile("second.txt", "two")
 
 	t.Step("the new version signs under the name, identity and policy of the key", func() {
-		decided("key create release --purpose code")
+		decided("key create release --purpose code --algorithm P-256")
 		s.PutInForce(map[string]string{"signing/release": `{"total": 3}`})
 		says(0, "sign "+first+" --key release")
 

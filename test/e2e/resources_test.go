@@ -128,7 +128,7 @@ func (p *past) keyThings() []thing {
 		kind: "signing key", covers: []string{"keys", "descriptions of keys"},
 		create: func(name string) { p.Generate("code-"+name, "code", "P-256") },
 		works:  func(on *site.KMS, name string) error { return signs(on, "code-"+name) },
-		doomed: []string{"key", "create", "code-kept", "--purpose", "code"},
+		doomed: []string{"key", "create", "code-kept", "--purpose", "code", "--algorithm", "P-256"},
 		ends:   never, // its certificate is renewed
 		stop:   func() { p.Command(0, "key", "disable", "code-gone", "--reason", "misused") },
 		missed: "key-stopped code-gone", restored: true, exported: "keys.jsonl",

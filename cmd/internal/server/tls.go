@@ -22,8 +22,10 @@ import (
 
 	"chancery/audit"
 	"chancery/ca"
+	"chancery/ca/certprofile"
 	"chancery/ca/san"
 	"chancery/cmd/internal/config"
+	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/certfile"
 	"chancery/internal/refusal"
 	"chancery/internal/safefile"
@@ -61,7 +63,7 @@ func (s *openCA) ownCertificate(ctx context.Context) (*ownCert, error) {
 	o.ledger = s.ledger
 	o.rootsFile = s.rootsFile
 	var err error
-	if o.key, err = softwareKey(filepath.Join(dir, "key.pem")); err != nil {
+	if o.key, err = softwareKey(filepath.Join(dir, "key.pem"), o.curve(ctx)); err != nil {
 		return nil, fmt.Errorf("HTTPS key: %w", err)
 	}
 
@@ -111,10 +113,22 @@ func (o *ownCert) replace(ctx context.Context) error {
 	return o.useStopgap()
 }
 
-func softwareKey(path string) (*ecdsa.PrivateKey, error) {
+// curve returns the curve for a new HTTPS key: the best that the profile allows.
+func (o *ownCert) curve(ctx context.Context) elliptic.Curve {
+	curves := map[string]elliptic.Curve{"P-256": elliptic.P256(), "P-384": elliptic.P384(), "P-521": elliptic.P521()}
+	profiles, _ := o.authority.Registry.Profiles(ctx) // without them no certificate is issued, and the renewal says why
+
+	return curves[keyalg.Preferred(func(kind string) bool {
+		forbids := func(p *certprofile.Profile) bool { return p.Name == ownProfile && !p.AllowsKey(kind) }
+		return curves[kind] != nil && !slices.ContainsFunc(profiles, forbids)
+	})]
+}
+
+// softwareKey reads a key, or generates it on a curve.
+func softwareKey(path string, curve elliptic.Curve) (*ecdsa.PrivateKey, error) {
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+		k, err := ecdsa.GenerateKey(curve, rand.Reader)
 		if err != nil {
 			return nil, err
 		}
@@ -270,12 +284,12 @@ func (o *ownCert) renew(ctx context.Context) error {
 		return err
 	}
 
-	// The key is blocked, e.g. since its certificate was revoked for keyCompromise.
+	// The key is blocked, e.g. since its certificate was revoked for keyCompromise, or the profile no longer allows its curve.
 	file := filepath.Join(filepath.Dir(o.path), "key.pem")
 	if err := os.Remove(file); err != nil {
 		return fmt.Errorf("HTTPS key: %w", err)
 	}
-	if o.key, err = softwareKey(file); err != nil {
+	if o.key, err = softwareKey(file, o.curve(ctx)); err != nil {
 		return fmt.Errorf("HTTPS key: %w", err)
 	}
 

@@ -167,6 +167,7 @@ func (c *check) from050() {
 	defer c.namesAndSignatures()
 	c.databaseTLS()
 	c.adminToken()
+	c.algorithms()
 
 	add(&c.Before, true, "Replace the old names of commands and flags in your scripts; see \"Removed names\" in the changelog")
 	add(&c.Before, c.signsFiles(), "Check that pipelines which run verify can reach the CRLs, and that folders have no unsigned files")

@@ -95,7 +95,7 @@ type innerLabel struct {
 
 // pack writes the encrypted set, and returns how much of each followed file it has.
 func (s Source) pack(ctx context.Context, to io.Writer, label innerLabel, keys []age.Recipient) (map[string]position, error) {
-	encrypted, err := age.Encrypt(to, keys...)
+	encrypted, err := encrypt(to, keys)
 	if err != nil {
 		return nil, fmt.Errorf("encrypting to the recovery keys: %w", err)
 	}

@@ -14,9 +14,10 @@ import (
 	"filippo.io/age/tag"
 )
 
-// NewKey generates a recovery key, and returns the contents of its two files. They have the form of age-keygen's.
+// NewKey generates a hybrid post-quantum recovery key (ML-KEM-768 with X25519), and returns the contents of its two files.
+// They have the form of age-keygen's.
 func NewKey() (private, public []byte, err error) {
-	key, err := age.GenerateX25519Identity() //nolint:staticcheck // a hybrid key needs age 1.3 wherever a backup is opened by hand
+	key, err := age.GenerateHybridIdentity()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -77,6 +78,34 @@ func parsePublicKey(line string) (age.Recipient, error) {
 		return age.ParseHybridRecipient(line)
 	}
 	return age.ParseX25519Recipient(line) //nolint:staticcheck // existing recovery keys must keep working
+}
+
+// HasClassic reports whether a quantum computer could break one of the keys, and so decrypt what is encrypted to all of them.
+func (k Keys) HasClassic() bool { return slices.ContainsFunc(k.Recipients, isClassic) }
+
+func isClassic(key age.Recipient) bool {
+	switch key := key.(type) {
+	case *age.HybridRecipient:
+		return false
+	case *tag.Recipient:
+		return !key.Hybrid()
+	}
+	return true
+}
+
+// encrypt is age.Encrypt for hybrid and classic keys together. age refuses that mix, so that nobody takes the file for quantum-safe. But
+// backups must not stop because a CA adds a new key to an old one, or to one on hardware, and health reports [Keys.HasClassic] instead.
+func encrypt(to io.Writer, keys []age.Recipient) (io.WriteCloser, error) {
+	if !slices.ContainsFunc(keys, isClassic) {
+		return age.Encrypt(to, keys...)
+	}
+
+	// The wrapper has only the method Wrap, and so hides the label "postquantum".
+	var unlabelled []age.Recipient
+	for _, key := range keys {
+		unlabelled = append(unlabelled, struct{ age.Recipient }{key})
+	}
+	return age.Encrypt(to, unlabelled...)
 }
 
 // ParseKeys reads recovery keys. Its errors never repeat the text.

@@ -131,7 +131,7 @@ func (g *growth) add(f followed, sent position) error {
 
 func (u update) encrypt(keys []age.Recipient) ([]byte, error) {
 	var out bytes.Buffer
-	w, err := age.Encrypt(&out, keys...)
+	w, err := encrypt(&out, keys)
 	if err != nil {
 		return nil, err
 	}

@@ -12,7 +12,9 @@ import (
 	"chancery/audit"
 	"chancery/ca"
 	"chancery/ca/certprofile"
+	"chancery/hsmstore"
 	"chancery/hsmstore/hsmconfig"
+	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
 	"chancery/ops/keys"
@@ -91,14 +93,24 @@ func (h *Handlers) showWizard(w http.ResponseWriter, r *kit.Request, step string
 
 	d.Parents = parentChoices(issuers, d.Values["parent"])
 	profiles = slices.DeleteFunc(slices.Clone(profiles), func(p *certprofile.Profile) bool { return p.Name == ca.SubordinateProfile })
-	d.Profiles = profileChoices(v, profiles, cmp.Or(d.Values["profile"], "issuing"))
-	algorithms := append([]string{"P-256", "P-384", "RSA-3072", "RSA-4096"}, keys.PostQuantum(h.Cluster.HSMs(), audit.PurposeIssuer)...)
-	d.Algorithms = kit.Choices(algorithms, d.Values["algorithm"])
+	profile := cmp.Or(d.Values["profile"], "issuing")
+	d.Profiles = profileChoices(v, profiles, profile)
+	algorithms := append([]string{"P-384", "P-256", "RSA-3072", "RSA-4096"}, keys.PostQuantum(h.Cluster.HSMs(), audit.PurposeIssuer)...)
+	d.Algorithms = kit.Choices(algorithms, cmp.Or(d.Values["algorithm"], h.defaultAlgorithm(profiles, profile)))
 	if problem != nil {
 		d.Problem, status = kit.Verbatim(r.Lang.Error(problem)), http.StatusUnprocessableEntity
 	}
 
 	return bundle.Show(w, status, "newca", v.With(d))
+}
+
+// defaultAlgorithm returns the best algorithm that the HSMs and a profile allow.
+func (h *Handlers) defaultAlgorithm(profiles []*certprofile.Profile, profile string) string {
+	return keyalg.Preferred(func(algorithm string) bool {
+		lacks := func(m hsmstore.HSMStatus) bool { return m.Role == hsmstore.RoleAll && !m.Profile.Offers(algorithm) }
+		forbids := func(p *certprofile.Profile) bool { return p.Name == profile && !p.AllowsKey(algorithm) }
+		return !slices.ContainsFunc(h.Cluster.HSMs(), lacks) && !slices.ContainsFunc(profiles, forbids)
+	})
 }
 
 // parentChoices are the CAs that may sign another.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/x509"
-	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"chancery/ca/certprofile"
 	"chancery/ca/certsearch"
 	"chancery/ca/csr"
+	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
 	"chancery/internal/period"
@@ -207,7 +207,7 @@ func (h *Handlers) newForm(r *kit.Request, v *kit.View, m mode, values formValue
 
 		choice := profileChoice{
 			Name: p.Name, About: v.ProfileDescription(p.Description), Validity: v.Duration(p.Validity.Std()), Approval: p.Approval,
-			Chosen: p.Name == values.Profile, Named: len(p.Names.Kinds) > 0, Keys: strings.Trim(fmt.Sprint(p.Keys), "[]"),
+			Chosen: p.Name == values.Profile, Named: len(p.Names.Kinds) > 0, Keys: keyTypesOf(p),
 			Subject: strings.Join(typed, " "), Issuers: strings.Join(usable, " "),
 		}
 		if choice.Chosen {
@@ -221,7 +221,7 @@ func (h *Handlers) newForm(r *kit.Request, v *kit.View, m mode, values formValue
 	d.Withheld = strings.Join(withheld, ", ")
 	slices.Sort(offered)
 	d.Issuers = kit.Choices(slices.Compact(offered), d.Issuer)
-	d.KeyTypes = kit.Choices(csr.KeyTypes, values.KeyType)
+	d.KeyTypes = kit.Choices(csr.KeyTypes, cmp.Or(values.KeyType, keyalg.Best()))
 
 	for _, name := range ownFields {
 		if slices.Contains(attributes, name) {
@@ -309,4 +309,19 @@ func (h *Handlers) showForm(
 	}
 
 	return bundle.Show(w, status, "issue", v.With(d))
+}
+
+// keyTypesOf lists the types of key that a profile allows. The first is the default, which script selects if the chosen type is not listed.
+func keyTypesOf(p *certprofile.Profile) string {
+	preferred := keyalg.Preferred(func(kind string) bool { return p.AllowsKey(kind) && slices.Contains(csr.KeyTypes, kind) })
+
+	var kinds []string
+	for _, kind := range p.Keys {
+		if string(kind) == preferred {
+			kinds = slices.Insert(kinds, 0, preferred)
+		} else {
+			kinds = append(kinds, string(kind))
+		}
+	}
+	return strings.Join(kinds, " ")
 }

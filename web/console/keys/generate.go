@@ -49,7 +49,7 @@ func (h *Handlers) newKeyPage(w http.ResponseWriter, r *kit.Request) error {
 
 func (h *Handlers) newKeyForm(v *kit.View, chosen feature.Purpose) newKeyData {
 	others := slices.Concat(chosen.Algorithms[1:], keys.PostQuantum(h.Cluster.HSMs(), chosen.ID))
-	recommended := keys.DisplayAlgorithm(chosen.ID.String(), chosen.Algorithms[0])
+	recommended := keys.DisplayAlgorithm(chosen.ID.String(), chosen.DefaultAlgorithm())
 	d := newKeyData{Default: recommended, Algorithms: kit.Choices(others, v.Sent("algorithm"))}
 	for _, p := range h.offered(v) {
 		name := p.ID.String()
@@ -83,7 +83,7 @@ func (h *Handlers) newName(v *kit.View) string {
 func (h *Handlers) newKey(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("keys", "newkey.title", nil)
 	chosen := h.offeredOrFirst(v, v.Sent("purpose"))
-	p := admin.KeyParameters{Name: h.newName(v), Purpose: v.Sent("purpose"), Algorithm: cmp.Or(v.Sent("algorithm"), chosen.Algorithms[0])}
+	p := admin.KeyParameters{Name: h.newName(v), Purpose: v.Sent("purpose"), Algorithm: cmp.Or(v.Sent("algorithm"), chosen.DefaultAlgorithm())}
 	if v.FieldError("name") == nil {
 		if err := h.draftKey(w, r, p); err == nil || !v.RejectFor("algorithm", err) {
 			return err

@@ -90,7 +90,7 @@ func report(c *cobra.Command, answer hsmapi.BackupSets, asJSON bool) error {
 func newKeyCommand() *cobra.Command {
 	var out string
 	c := &cobra.Command{
-		Use: "new-key --out FILE", Short: "Generate the recovery key, to which backups are encrypted",
+		Use: "new-key --out FILE", Short: "Generate the post-quantum recovery key, to which backups are encrypted",
 		Example: "  chancery backup new-key --out recovery.key",
 		Long: "Writes the private key to FILE (0600), and the public key to FILE.pub. The server gets only the public key, in\n" +
 			"backup.encrypt_to. Keep the private key away from the server and from the backups: no backup can be decrypted without\n" +

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery/admin/adminapi"
 	"chancery/api"
 	"chancery/api/rbac"
 	"chancery/ca/certprofile"
@@ -44,7 +45,7 @@ func caCreateCommand() *cobra.Command {
 	f := c.Flags()
 	f.StringVar(&o.Issuer, "issuer", "", "the CA that signs it; default: the CA that signed the default issuer")
 	f.Var(dn.Flag{Name: &o.Subject}, "subject", "subject, as O=Example,CN=Team A; default: the issuer's subject, with NAME as its CN")
-	f.StringVar(&o.Algorithm, "algorithm", "", "algorithm of the key, such as P-384 or RSA-3072; default P-256, or ML-DSA-65 below ML-DSA")
+	f.StringVar(&o.Algorithm, "algorithm", "", "algorithm of the key, such as P-256 or RSA-3072; default P-384, or ML-DSA-65 below ML-DSA")
 	f.StringVar(&o.Profile, "profile", "issuing", "certificate profile, which sets the lifetime; intermediate allows CAs below it")
 	f.StringArrayVar(&o.Permit, "permit", nil, "the only names that it may certify: dns:DOMAIN, ip:NETWORK, email:HOST, uri:HOST")
 	f.StringArrayVar(&o.Deny, "deny", nil, "names that it may not certify, written as for --permit")
@@ -52,7 +53,8 @@ func caCreateCommand() *cobra.Command {
 
 	command.CompleteArg(c, command.NoWords)
 	command.CompleteFlag(c, "hsm", client.HSMNames())
-	return command.Needs(c, rbac.ReadCertificates, rbac.ReadHSM, rbac.ReadKeys, rbac.ManageHSM, rbac.ReadApprovals, rbac.Propose)
+	return command.Needs(c, rbac.ReadCertificates, rbac.ReadHSM, rbac.ReadKeys, rbac.ReadPolicies, rbac.ManageHSM,
+		rbac.ReadApprovals, rbac.Propose)
 }
 
 func (o *creation) run(c *cobra.Command, name string) error {
@@ -72,6 +74,11 @@ func (o *creation) run(c *cobra.Command, name string) error {
 		}
 		if _, exists := h.Issuer(name); exists {
 			return nil, fmt.Errorf("the CA %s exists already; chancery ca show %[1]s shows it", plaintext.Visible(name))
+		}
+
+		// The profile limits the default algorithm.
+		if h.Policies, err = o.g.API.Get(c.Context(), adminapi.ListPolicies); err != nil {
+			return nil, err
 		}
 		return h, o.checkExistingKey(h)
 	}

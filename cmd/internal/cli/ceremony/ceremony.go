@@ -39,7 +39,7 @@ func Command() *cobra.Command {
 			"  - intermediate: {name: lab, issuer: root, subject: {O: Lab, CN: Lab Issuing}}\n\n" +
 			"The steps and their fields are:\n\n" +
 			"  root               name, subject; optional algorithm (P-384), profile, permit, deny, members (the HSMs for the key)\n" +
-			"  intermediate       the same, and issuer; the default algorithm is P-256, or ML-DSA-65 below an ML-DSA issuer\n" +
+			"  intermediate       the same, and issuer; the default algorithm is P-384, or ML-DSA-65 below an ML-DSA issuer\n" +
 			"  cross_certificate  by, of; optional profile\n" +
 			"  default_issuer     issuer\n" +
 			"  ocsp_key           name; optional algorithm (P-256), members\n" +
@@ -113,7 +113,7 @@ func ceremonyPlanCommand() *cobra.Command {
 	}
 
 	r.Flags(c)
-	return command.Needs(c, rbac.ReadCertificates, rbac.ReadKeys, rbac.ReadHSM)
+	return command.Needs(c, rbac.ReadCertificates, rbac.ReadKeys, rbac.ReadHSM, rbac.ReadPolicies)
 }
 
 func ceremonyRunCommand() *cobra.Command {
@@ -179,7 +179,7 @@ func ceremonyRunCommand() *cobra.Command {
 	c.Flags().BoolVar(&leave, "no-wait", false, "exit with code 5 at each step that waits for the officers; the next run resumes")
 	c.Flags().Var(command.Path(&out), "transcript", "file for the transcript; default: next to FILE")
 	return command.Needs(c, rbac.ReadCertificates, rbac.ReadKeys, rbac.ReadHSM, rbac.ManageHSM, rbac.ReadApprovals, rbac.Propose,
-		rbac.ReadAuditLog, rbac.ReadOfficers)
+		rbac.ReadAuditLog, rbac.ReadOfficers, rbac.ReadPolicies)
 }
 
 // runCeremony carries out what is left of a ceremony. A step that is already pending is not requested again.

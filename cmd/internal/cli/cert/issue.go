@@ -36,6 +36,7 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cli/internal/p12"
 	"chancery/cmd/internal/cmdline"
+	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/certfile"
 	"chancery/internal/dn"
 	"chancery/internal/exit"
@@ -81,7 +82,8 @@ func certIssue() *cobra.Command {
 	f.StringVar(&is.ask.Reason, "reason", "", "justification for the officers, if the profile needs approval")
 	f.Var(dn.Flag{Name: &is.subject}, "subject",
 		"subject, as O=Corp,CN=Jane or /DC=test/DC=corp/CN=Jane; the profile says which parts are used")
-	f.StringVar(&is.keyType, "key-type", "P-256", "type of the new key: "+strings.Join(csr.EveryKeyType, ", "))
+	f.StringVar(&is.keyType, "key-type", "",
+		"type of the new key: "+strings.Join(csr.EveryKeyType, ", ")+"; default P-384, or the best that the profile allows")
 	f.StringVar(&is.keyFile, "key", "", "use this private key (PEM) instead of a new one")
 	f.StringVar(&is.csrFile, "csr", "", "use this certificate request instead of a key; each NAME is added to the names in the CSR")
 	f.BoolVar(&is.ask.ReplaceNames, "replace-names", false, "with --csr: ignore the names in the CSR")
@@ -116,7 +118,7 @@ func (is *issuance) run(c *cobra.Command, names []string) error {
 		return err
 	}
 
-	key, fresh, err := is.privateKey()
+	key, fresh, err := is.privateKey(c.Context())
 	if err != nil {
 		return err
 	}
@@ -166,13 +168,30 @@ var spacedWords = regexp.MustCompile(`^\s*[^\s.:@,]+,?\s+\S`)
 // takesAnyCommonName reports whether the profile knows its holders by a CN that is any text. Under other profiles, one argument
 // may list several hosts. For a caller who may not read policies, the built-in profile of that name decides.
 func (is *issuance) takesAnyCommonName(ctx context.Context) bool {
+	prof := is.profile(ctx)
+	return prof != nil && prof.Subject.CommonName == certprofile.AnyText
+}
+
+// newKeyType returns the type of the key to generate.
+func (is *issuance) newKeyType(ctx context.Context) string {
+	if is.keyType != "" {
+		return is.keyType
+	}
+	if prof := is.profile(ctx); prof != nil {
+		return keyalg.Preferred(prof.AllowsKey)
+	}
+	return keyalg.Best()
+}
+
+// profile returns the profile in force, or the built-in profile if the caller may not read it; nil if it is not known.
+func (is *issuance) profile(ctx context.Context) *certprofile.Profile {
 	prof := certprofile.Builtin()[is.ask.Profile]
 	if list, err := is.API.Get(ctx, adminapi.ShowPolicy.For(ca.ProfilePolicy, is.ask.Profile)); err == nil {
 		if at := slices.IndexFunc(list.Policies, func(p adminapi.Policy) bool { return p.State == policy.Active }); at >= 0 {
 			prof, _ = certprofile.Read(is.ask.Profile, list.Policies[at].Document) // a newer server's may be unreadable
 		}
 	}
-	return prof != nil && prof.Subject.CommonName == certprofile.AnyText
+	return prof
 }
 
 func (is *issuance) printWarnings(c *cobra.Command) {
@@ -275,12 +294,12 @@ func (is *issuance) password() (string, error) {
 }
 
 // privateKey reads or generates the key; nil if none is needed.
-func (is *issuance) privateKey() (key crypto.Signer, fresh bool, err error) {
+func (is *issuance) privateKey(ctx context.Context) (key crypto.Signer, fresh bool, err error) {
 	switch {
 	case is.csrFile != "" || is.request != "" && is.passwordFile == "":
 		return nil, false, nil
 	case is.keyFile == "" && is.request == "":
-		if key, err = csr.GenerateKey(is.keyType); err != nil {
+		if key, err = csr.GenerateKey(is.newKeyType(ctx)); err != nil {
 			return nil, false, exit.With(exit.Usage, err)
 		}
 		return key, true, nil

@@ -124,11 +124,6 @@ func explainRepeat(err error, act string, args []string, before keys.Key) error 
 	return err
 }
 
-// defaultAlgorithms are the algorithms of the purposes that the default of --algorithm does not suit.
-var defaultAlgorithms = map[string]string{
-	"sealing": keyalg.HMAC256, "secret": keyalg.HMAC256, "decrypt": "RSA-OAEP-3072", "envelope": "RSA-OAEP-2048",
-}
-
 // creation is a request for a new key.
 type creation struct {
 	approve.Request
@@ -140,10 +135,11 @@ func keyCreateCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "create NAME --purpose P [--algorithm A]", Short: "Ask the officers for a new key",
 		Example: "  chancery key create orders --purpose encryption --wait\n" +
-			"  chancery key create release --purpose code --algorithm RSA-3072",
+			"  chancery key create release --purpose code",
 		Long: "The key is generated when enough officers have approved (chancery approve); until then the command exits with code 5.\n" +
 			"With --officer and --officer-key, that officer is the requester, and cannot approve; otherwise the caller is the\n" +
 			"requester.\n\n" +
+			"The default algorithm is RSA-3072 for code, P-384 for an issuer, and P-256 for other keys that sign.\n" +
 			"Documents, programs and time-stamps are signed with P-256, P-384, RSA-3072 or RSA-4096, " +
 			"unless their profiles say otherwise; OpenPGP\n" +
 			"has no P-521, and RSA-PSS is only for digest and ocsp keys. A key that could never sign is refused immediately.",
@@ -164,7 +160,7 @@ func keyCreateCommand() *cobra.Command {
 	addPurposeFlag(c, &o.key.Purpose, "document", "permanent purpose: "+purposeHelp()+"; issuer with --subject")
 	c.Flags().Var(dn.Flag{Name: &o.key.Subject}, "subject",
 		"subject of an issuer whose certificate another CA signs (chancery ca csr): O=Lab,CN=Lab CA")
-	c.Flags().StringVar(&o.key.Algorithm, "algorithm", "P-256", keyalg.Choices())
+	c.Flags().StringVar(&o.key.Algorithm, "algorithm", "", keyalg.Choices())
 	command.CompleteArg(c, command.NoWords)
 	command.CompleteFlag(c, "purpose", command.FixedWords(purposeNames()...))
 	command.CompleteFlag(c, "algorithm", command.FixedWords(requests.KeyAlgorithms...))
@@ -179,7 +175,7 @@ func (o *creation) run(c *cobra.Command, args []string) error {
 
 	o.key.Name = args[0]
 	if !c.Flags().Changed("algorithm") {
-		o.key.Algorithm = cmp.Or(defaultAlgorithms[o.key.Purpose], o.key.Algorithm)
+		o.key.Algorithm = o.defaultAlgorithm(c.Context())
 	}
 
 	if command.IsDryRun(c.Context()) {
@@ -210,6 +206,16 @@ func bringsTimestampKey(ctx context.Context, r *client.Remote, name, purpose str
 		all = append(all, hsmstore.KeyInfo{Name: k.Name, Purpose: purposes().Named(k.Purpose).ID, State: k.State})
 	}
 	return keys.BringsTimestampKey(name, purpose, all), nil
+}
+
+func (o *creation) defaultAlgorithm(ctx context.Context) string {
+	if o.key.Purpose != audit.PurposeIssuer.String() {
+		// An unknown purpose is refused later, and should not look like a missing algorithm.
+		return cmp.Or(purposes().Named(o.key.Purpose).DefaultAlgorithm(), "P-256")
+	}
+
+	cluster, _ := o.API.Get(ctx, hsmapi.ListHSMs) // without it, the server checks
+	return keyalg.Preferred(func(algorithm string) bool { return cluster.AllOffer(algorithm, o.key.HSMs) })
 }
 
 func keyListCommand() *cobra.Command {
