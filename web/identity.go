@@ -87,8 +87,8 @@ func (s *Server) authenticate(c Context) (admin.Principal, error) {
 		}
 		if over {
 			return admin.Principal{}, problem.New(problem.Unauthorized,
-				"the admin token has expired, was revoked, or was replaced by an administrator; log in as a user with chancery login or at "+
-					"%s/console/, or use a service account", s.site.Base)
+				"the admin token has expired, was revoked, or was replaced by an administrator; log in as a user with chancery login "+
+					"or at %s/console/, or use a service account", s.site.Base)
 		}
 		return admin.Principal{Kind: admin.ByAdminToken}, nil
 	}

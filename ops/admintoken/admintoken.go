@@ -1,8 +1,8 @@
 // Package admintoken decides whether the admin token, the credential for setting up a new CA, still works.
 //
 // The token stops for good at the first of these events: an administrator can log in, it expires, or somebody revokes it. Its service
-// accounts and short tokens stop with it, because they ask for its state at every use. There is one exception: while the users could not get
-// a request approved without the token ([admin.SelfSufficient]), it stays, because nobody could repair the CA otherwise.
+// accounts and short tokens stop with it, because they ask for its state at every use. There is one exception: while the users could not
+// get a request approved without it ([admin.SelfSufficient]), it stays, because nobody could repair the CA otherwise.
 //
 // The first event follows from the history of the user list, which only grows. The other two are recorded in the audit log, and a recovery
 // repeats that entry. So neither the removal of the administrator, nor a clock that is set back, nor an older database revives the token.

@@ -6,8 +6,8 @@ import (
 	"chancery/internal/phrase"
 )
 
-// ClassicRecoveryKey reports that `backup.encrypt_to` lists a recovery key that is not post-quantum. Someone who copies a backup today could
-// decrypt it with a future quantum computer. See docs/operating/backup.md.
+// ClassicRecoveryKey reports that `backup.encrypt_to` lists a recovery key that is not post-quantum. Someone who copies a backup today
+// could decrypt it with a future quantum computer. See docs/operating/backup.md.
 var ClassicRecoveryKey = &healthcheck.Kind{
 	Name: "recovery-key-classic", Job: healthcheck.Security, Event: event.ServerProblem, NotificationSubject: "recovery key",
 }

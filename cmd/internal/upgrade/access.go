@@ -18,8 +18,8 @@ func (c *check) adminToken() {
 	}
 
 	add(&c.Before, true, "The admin token expires %d days after the upgrade, with the invitations, external account keys and renewal "+
-		"chains that chancery trace admin-token lists. Give scripts that use it a service account; see docs/operating/users.md#the-admin-token",
-		admintoken.UpgradePeriod/(24*time.Hour))
+		"chains that chancery trace admin-token lists. Give scripts that use it a service account; "+
+		"see docs/operating/users.md#the-admin-token", admintoken.UpgradePeriod/(24*time.Hour))
 
 	var names []string
 	for _, a := range c.Accounts {

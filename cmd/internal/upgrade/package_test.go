@@ -88,7 +88,7 @@ func TestWhenThePackageChecks(t *testing.T) {
 	expect.Equal(t, "dpkg's installation is refused", old.preinstall(t, "install"), false)
 	expect.Equal(t, "rpm's installation is refused", old.preinstall(t, "1"), false)
 
-	withJobs := installation{version: "0.5.0", database: "sqlite:chancery.db", more: "signing.workloads[0].issuer  x  chancery.yaml, line 9\n"}
+	withJobs := installation{version: "0.5.0", database: "sqlite:ca.db", more: "signing.workloads[0].issuer  x  chancery.yaml, line 9\n"}
 	expect.Equal(t, "an upgrade with signing.workloads is refused", withJobs.preinstall(t, "upgrade"), true)
 
 	verifies := installation{version: "0.6.0", database: "postgres://ca@db.example/ca", secret: "file"}

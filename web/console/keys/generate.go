@@ -83,7 +83,8 @@ func (h *Handlers) newName(v *kit.View) string {
 func (h *Handlers) newKey(w http.ResponseWriter, r *kit.Request) error {
 	v := r.View("keys", "newkey.title", nil)
 	chosen := h.offeredOrFirst(v, v.Sent("purpose"))
-	p := admin.KeyParameters{Name: h.newName(v), Purpose: v.Sent("purpose"), Algorithm: cmp.Or(v.Sent("algorithm"), chosen.DefaultAlgorithm())}
+	algorithm := cmp.Or(v.Sent("algorithm"), chosen.DefaultAlgorithm())
+	p := admin.KeyParameters{Name: h.newName(v), Purpose: v.Sent("purpose"), Algorithm: algorithm}
 	if v.FieldError("name") == nil {
 		if err := h.draftKey(w, r, p); err == nil || !v.RejectFor("algorithm", err) {
 			return err

@@ -79,7 +79,8 @@ func Command() *cobra.Command {
 		"what to connect: encryption, encrypt-only, decrypt-only, signing, github, gitlab, acme, kubernetes, devices or ssh")
 	f.StringVar(&o.options.Key, "key", "", "the key to use or to generate; default NAME")
 	f.StringVar(&o.options.Purpose, "purpose", "", "purpose of a new signing key: code (the default), document, digest or openpgp")
-	f.StringVar(&o.options.Algorithm, "algorithm", "", "algorithm of a new signing key; default RSA-3072 for code, github and gitlab, else P-256")
+	f.StringVar(&o.options.Algorithm, "algorithm", "",
+		"algorithm of a new signing key; default RSA-3072 for code, github and gitlab, else P-256")
 	f.IntVar(&o.options.Days, "days", 0, "how many days the credential is valid; default 365, and 7 for an external account key")
 
 	f.BoolVar(&o.options.Approval, "approval", false, "each release that the key signs waits for approvers, and its files are checked")

@@ -301,8 +301,8 @@ func serviceAccountRevoke() *cobra.Command {
 	var body adminapi.ServiceAccountRevocation
 	c := &cobra.Command{
 		Use: "revoke NAME|ID", Short: "Revoke a service account's access, or the admin token, immediately",
-		Long: "The name admin-token revokes the admin token for good. The service accounts that it has created stop with it, unless they\n" +
-			"belong to the organisation.",
+		Long: "The name admin-token revokes the admin token for good. The service accounts that it has created stop with it, unless\n" +
+			"they belong to the organisation.",
 		Example: "  chancery service-account revoke shop --reason leaked\n  chancery service-account revoke admin-token",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 {
