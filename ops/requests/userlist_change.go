@@ -11,6 +11,7 @@ import (
 	"chancery/feature/request"
 	"chancery/internal/phrase"
 	"chancery/internal/plaintext"
+	"chancery/ops/admintoken"
 )
 
 // changeUserList changes the users or the rules of approval. The approvals service carries it out itself, and reads its parameters.
@@ -83,6 +84,9 @@ func userListDifference(before, after quorum.UserList) request.Description {
 	}
 	if len(left) > 0 {
 		d.Consequences = append(d.Consequences, phrase.Of("Service accounts created by %s lose access.", phrase.List(left)))
+	}
+	if admintoken.IsReplacedBy(after) && !admintoken.IsReplacedBy(before) {
+		d.Consequences = append(d.Consequences, phrase.Of("In production, the admin token and its service accounts lose access."))
 	}
 	return d
 }
