@@ -22,6 +22,7 @@ import (
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/protocol"
 	"chancery/internal/exit"
+	"chancery/ops/admintoken"
 )
 
 // ceremonyProgress is shown while the CA is created.
@@ -58,7 +59,7 @@ func (in *initCA) found(c *cobra.Command) error {
 	if err := in.listFeatures(c, cfg); err != nil {
 		return err
 	}
-	token, err := in.adminToken(hasAdministrator(f.UserList))
+	token, err := in.adminToken(admintoken.IsReplacedBy(f.UserList))
 	if err != nil {
 		return err
 	}

@@ -110,9 +110,3 @@ func giveRole(r quorum.UserList, text string) error {
 	}
 	return nil
 }
-
-func hasAdministrator(r quorum.UserList) bool {
-	return slices.ContainsFunc(r.Officers, func(o quorum.Officer) bool {
-		return slices.Contains(o.Roles, rbac.Assignment{Role: rbac.Administrator})
-	})
-}
