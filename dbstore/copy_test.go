@@ -64,7 +64,7 @@ func TestOpeningNamesWhatIsInItsWay(t *testing.T) {
 	if url := ready(t); !strings.HasPrefix(url, "sqlite:") {
 		expect.Error(t, "another encoding", errorOf(tables.Open(ctx, url+"&client_encoding=LATIN1")), "client encoding must be UTF8")
 	}
-	expect.Equal(t, "the risks of an unreadable URL", dbstore.Exposed(unreadableURL), nil)
+	expect.Equal(t, "the unverified host of an unreadable URL", dbstore.UnverifiedHost(unreadableURL), "")
 }
 
 // faultyTx is a transaction on PostgreSQL whose statements are points of package inject, and do nothing.
