@@ -156,12 +156,12 @@ bench bench-all bench-peers: export PATH := $(PATH):$(CURDIR)/bin/foreign-kms/bi
 bench bench-all bench-peers bench-growth bench-ledger pgo: export CHANCERY_PROGRAM = $(CURDIR)/bin/chancery
 bench: bench-peers bin/foreign bin/foreign-pq
 	go test ./test/bench -v -run '^$$' -bench 'HSMLimit|MassRevocation|Distance' -benchtime 1x -timeout 30m
-	go test ./test/bench -run '^$$' -bench 'Limits|Signing$$|SignFile|SignRelease|Encryption|OCSP|Devices|PostQuantum|AgentAES|TwoUsers' -benchtime 3s -timeout 30m
+	go test ./test/bench -run '^$$' -bench 'Limits|Signing$$|SignFile|SignRelease|Encryption|OCSP|Devices|PostQuantum|AgentAES' -benchtime 3s -timeout 30m
 
 # Every part, as ratios to its limit and with its goal: docs/developing/testing.md#benchmarks.
 bench-all: bench-peers bin/foreign bin/foreign-pq
 	@mkdir -p bin
-	go test -run '^$$' -bench . -skip 'Pages|Peers|Backups|HSMLimit|MassRevocation|TwoUsers|Protect|Evidence|Growth|Nodes|LedgerLimit|Distance|Builds' -benchtime 2s -timeout 30m ./hsmstore ./ca/... ./audit ./test/bench | tee bin/bench.txt
+	go test -run '^$$' -bench . -skip 'Pages|Peers|Backups|HSMLimit|MassRevocation|Protect|Evidence|Growth|Nodes|LedgerLimit|Distance|Builds' -benchtime 2s -timeout 30m ./hsmstore ./ca/... ./audit ./test/bench | tee bin/bench.txt
 	go test -run '^$$' -bench Pages -benchtime 1x -timeout 60m ./test/bench | tee -a bin/bench.txt
 	go test -short -run '^$$' -bench Search -benchtime 1s -timeout 30m ./dbstore | tee -a bin/bench.txt
 	go run ./test/ratios bin/bench.txt

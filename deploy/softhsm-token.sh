@@ -45,7 +45,7 @@ case $owner:$group in
 esac
 if [ $owner = chancery-hsm ]; then
 	[ -z "$(find /var/lib/softhsm -user chancery)" ] ||
-		fail 1 "the server's user has tokens in /var/lib/softhsm; first move them to the signer, as docs/operating/upgrade.md#move-to-the-signer says"
+		fail 1 "the server's user has tokens in /var/lib/softhsm; first move them to the signer, as docs/operating/upgrade.md#separate-the-signer says"
 	if id -nG chancery | tr ' ' '\n' | grep -qx "$group"; then
 		gpasswd --delete chancery "$group" >/dev/null
 	fi

@@ -27,7 +27,7 @@ var ErrRate = errors.New("the key has reached its hourly signing limit")
 // signer, and applies the signer's check before each intent, so that the signer never has to refuse.
 type signingLimits struct {
 	cluster  *cluster
-	atSigner *statelog.SigningLimits // nil without a separate signer
+	atSigner *statelog.SigningLimits // nil if [HSMConfig] names no signer
 
 	inGenesis atomic.Bool // this process has begun or resumed one
 
@@ -74,7 +74,7 @@ func (s *Store) SigningLimits(ctx context.Context) (approved, enforced signlimit
 	return set.Entries().With(c.approved.Load().Entries()), set.Entries(), nil
 }
 
-// HasSigningLimits reports whether any apply, as far as this node knows. Behind a signer they always do.
+// HasSigningLimits reports whether any apply, as far as this node knows. Behind a separate signer they always do.
 func (s *Store) HasSigningLimits(ctx context.Context) bool {
 	c := s.signingPath.signingLimits
 	c.catchUpIfBehind(ctx)
@@ -220,7 +220,7 @@ func (c *signingLimits) ofOperator() bool {
 
 // errOperatorCertifies keeps data that an intruder has left in the database from being signed by a worker that is not guarded.
 var errOperatorCertifies = fmt.Errorf(
-	"%w: with a separate signer, a command run by root can sign certificates only while it creates the CA", ErrRefused)
+	"%w: a command run by root can sign certificates only while it creates the CA", ErrRefused)
 
 // MayCertify reports whether this process can have certificates signed. An operator's command behind a signer can do so only in a genesis,
 // until the genesis has given the signer its signing limits.
@@ -231,8 +231,8 @@ func (c *signingLimits) mayCertify() bool {
 		return true
 	}
 
-	set, _ := c.enforced() // after an error it is nil
-	return c.inGenesis.Load() && set == signlimit.Nothing
+	set, err := c.enforced()
+	return c.inGenesis.Load() && err == nil && len(set.Entries()) == 0
 }
 
 // check refuses a request that is above the key's signing limit. [signingPath.checkSignedApprovals] goes on with the verdict.

@@ -3635,7 +3635,7 @@ components:
     Share: {type: object, additionalProperties: false, required: [officer, set, box], properties: {officer: {type: string}, set: {type: string}, box: {type: string, format: byte}}}
     ImportRequest: {type: object, additionalProperties: false, required: [member], properties: {member: {type: string}}}
     ImportTerms: {type: object, required: [session, member, wrapping_key, hash, mechanisms, expires], properties: {session: {type: string}, member: {type: string}, wrapping_key: {type: string, format: byte}, hash: {type: string}, mechanisms: {type: array, items: {type: string}}, expires: {type: string, format: date-time}, endorsement: {$ref: '#/components/schemas/Endorsement'}}}
-    Endorsement: {type: object, description: 'The signature of the signer over a key to encrypt to; absent in an installation without a separate signer.', required: [signer, signature], properties: {signer: {type: string, format: byte}, signature: {type: string, format: byte}}}
+    Endorsement: {type: object, description: 'The signature of the signer over a key to encrypt to.', required: [signer, signature], properties: {signer: {type: string, format: byte}, signature: {type: string, format: byte}}}
     Inspect: {type: object, additionalProperties: false, required: [member], properties: {member: {type: string}, cka_id: {type: string, description: hex}, label: {type: string}}}
     ProposalRequest:
       type: object
@@ -3938,7 +3938,7 @@ components:
             additionalProperties: false
             required: [check, text, cure]
             properties:
-              check: {type: string, description: 'features-unused: features are on, and nothing shows that they have been used. one-user: a production CA has no signer. no-ceilings: its signer has no signing limits. ceilings-differ: they differ from what the policies need.'}
+              check: {type: string, description: 'features-unused: features are on, and nothing shows that they have been used. no-ceilings: the signer has no signing limits. ceilings-differ: they differ from what the policies need.'}
               text: {type: string}
               cure: {type: string}
     Finding:

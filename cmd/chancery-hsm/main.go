@@ -16,8 +16,6 @@ import (
 	"strings"
 	"syscall"
 
-	"golang.org/x/sys/unix"
-
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/protocol/spawn"
 	"chancery/hsmstore/worker"
@@ -49,10 +47,7 @@ The default FILE is ` + hsmconfig.InstalledFile + `. Run all commands but serve 
 func main() {
 	worker.RunIfWorker() // does not return in an HSM worker
 
-	// PINs pass through the service on their way to the workers, so it leaves no core dump and cannot be traced.
-	_ = syscall.Setrlimit(syscall.RLIMIT_CORE, &syscall.Rlimit{}) // may only be lowered, which never fails
-	_ = unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0)
-	syscall.Umask(0o077)
+	service.Harden()
 
 	err := run(os.Args[1:])
 	if errors.Is(err, flag.ErrHelp) {
@@ -123,6 +118,9 @@ func withSettings(args []string, command func(*service.Settings) error, more ...
 }
 
 func serve(settings *service.Settings) error {
+	if err := settings.RemoveSuppliedSOPINs(); err != nil {
+		return fmt.Errorf("removing the SO PINs of an earlier ceremony: %w", err)
+	}
 	if err := settings.Check(); err != nil {
 		return exit.Errorf(exit.Config, "config: %w", err)
 	}

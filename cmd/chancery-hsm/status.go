@@ -78,6 +78,8 @@ func status(settings *service.Settings) error {
 		return exit.Errorf(exit.Verify, "%w; %s", damaged, journal.Remedy)
 	case a.Ledger == "":
 		return exit.Errorf(exit.Config, "%s", statelog.NoLedger)
+	case !running && settings.Folder.IsChild():
+		return exit.Errorf(exit.Unavailable, "nothing answers at %s; start the server, which starts this signer", settings.Socket)
 	case !running:
 		return exit.Errorf(exit.Unavailable, "nothing answers at %s; start or restart the service chancery-hsm", settings.Socket)
 	case len(log.overdue) > 0:
@@ -209,16 +211,16 @@ func fingerprintOf(folder protocol.SignerFolder) (string, error) {
 // becomeOwner has root continue as the signer's user, who must own whatever the command creates. Any other user is refused.
 func becomeOwner(folder protocol.SignerFolder) error {
 	var st syscall.Stat_t
-	if err := syscall.Stat(string(folder), &st); err != nil {
-		return exit.Errorf(exit.Config, "config: hsm.signer_folder: %s: %w", folder, err)
+	if err := syscall.Stat(folder.Path(), &st); err != nil {
+		return exit.Errorf(exit.Config, "config: hsm.signer_folder: %s: %w", folder.Path(), err)
 	}
 
 	if os.Geteuid() == 0 {
 		if err := errors.Join(syscall.Setgroups(nil), syscall.Setgid(int(st.Gid)), syscall.Setuid(int(st.Uid))); err != nil {
-			return fmt.Errorf("switching to the owner of %s: %w", folder, err)
+			return fmt.Errorf("switching to the owner of %s: %w", folder.Path(), err)
 		}
 	}
-	if syscall.Access(string(folder), unix.W_OK) != nil {
+	if syscall.Access(folder.Path(), unix.W_OK) != nil {
 		return exit.Errorf(exit.Usage, "only root and the signer's user can run this command; use sudo")
 	}
 	return folder.Create()

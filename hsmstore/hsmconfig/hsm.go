@@ -39,7 +39,7 @@ type HSM struct {
 	SOPINSource func() protocol.PINSource
 
 	Backup bool    // the token is a backup HSM, and not in the cluster
-	Signer *Signer // nil without a separate signer
+	Signer *Signer // set for each token of a configuration file
 	protocol.DeviceSettings
 }
 

@@ -29,7 +29,7 @@ type Settings struct {
 	// Token is the label of the token.
 	Token string `yaml:"token"`
 
-	// PIN is the user PIN, which is needed to sign. It is a secret reference, or `"shares:"` for an offline HSM. With a signer,
+	// PIN is the user PIN, which is needed to sign. It is a secret reference, or `"shares:"` for an offline HSM. With a separate signer,
 	// `credential:NAME` is the file `/etc/chancery/pins/NAME`.
 	PIN string `yaml:"pin"`
 

@@ -18,8 +18,17 @@ const InstalledFile = "/etc/chancery/chancery.yaml"
 // DefaultSignerFolder is where the package has the signer keep its state.
 const DefaultSignerFolder protocol.SignerFolder = "/var/lib/chancery-hsm"
 
-// Signer says how a process reaches the HSMs of an installation that has a signer. A nil Signer is an installation without a separate
-// signer.
+// DefaultJournal is where the package has the server keep its intent journal.
+const DefaultJournal = "/var/lib/chancery-journal/intents"
+
+// ChildSigner is the value of hsm.signer with which the server starts the signer itself, under its own user.
+const ChildSigner = "child"
+
+// IsChild reports whether a value of hsm.signer means the server's child. Configurations of earlier releases can lack the setting.
+func IsChild(setting string) bool { return setting == ChildSigner || setting == "" }
+
+// Signer says how a process reaches the HSMs. With a nil Signer it starts unguarded processes that keep no state of a node, as for a token
+// that belongs to no CA yet.
 type Signer struct {
 	Folder protocol.SignerFolder
 

@@ -13,6 +13,7 @@ import (
 const (
 	WorkerCommand   = "hsm-worker"
 	CeremonyCommand = "hsm-ceremony"
+	SignerCommand   = "hsm-signer" // the signer's service as the server's child; its arguments are the configuration files
 )
 
 // DoctorCommand is the name of the diagnosis process.

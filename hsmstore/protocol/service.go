@@ -3,8 +3,10 @@ package protocol
 import (
 	"bufio"
 	"errors"
+	"fmt"
 	"net"
 	"os"
+	"path/filepath"
 	"time"
 )
 
@@ -27,9 +29,31 @@ const (
 	OpReport   byte = 106 // -> the signer's report, for the audit log
 )
 
+// maxSocketPath is the longest path in the address of a Unix socket (unix(7)).
+const maxSocketPath = 107
+
+// AtSocket calls use with the address of a socket. A path that is too long for an address is reached through its open folder.
+func AtSocket[T any](path string, use func(*net.UnixAddr) (T, error)) (result T, err error) {
+	if len(path) <= maxSocketPath {
+		return use(&net.UnixAddr{Name: path, Net: "unix"})
+	}
+
+	folder, err := os.Open(filepath.Dir(path))
+	if err != nil {
+		return result, err
+	}
+	defer folder.Close()
+	return use(&net.UnixAddr{Name: fmt.Sprintf("/proc/self/fd/%d/%s", folder.Fd(), filepath.Base(path)), Net: "unix"})
+}
+
+// Dial connects to the signer's service.
+func Dial(socket string) (*net.UnixConn, error) {
+	return AtSocket(socket, func(at *net.UnixAddr) (*net.UnixConn, error) { return net.DialUnix("unix", nil, at) })
+}
+
 // Ping returns nil if the signer at a socket answers within ten seconds. The error is a [*Fault] if it answers, but is of another version.
 func Ping(socket string) error {
-	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: socket, Net: "unix"})
+	conn, err := Dial(socket)
 	if err != nil {
 		return err
 	}

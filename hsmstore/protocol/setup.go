@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"chancery/internal/safefile"
 )
@@ -33,12 +34,12 @@ type Setup struct {
 	UserPIN PINSource `json:"user_pin,omitzero"`
 	SOPIN   PINSource `json:"so_pin,omitzero"`
 
-	Folder SignerFolder `json:"folder,omitempty"` // "" without a separate signer
+	Folder SignerFolder `json:"folder,omitempty"` // "" if the process only tries a token
 	Guard  *Guard       `json:"guard,omitempty"`  // nil unless the signer's service has started the process
 }
 
-// Guard is given to a process whose peer is the server of an installation with a signer. Such a process is "guarded": it treats that peer
-// as an intruder. The processes of an installation without a separate signer, and the processes of an operator's command, are not.
+// Guard is given to a process whose peer is the server. Such a process is "guarded": it treats that peer as an intruder. The processes of
+// an operator's command are not.
 type Guard struct {
 	Secret       []byte `json:"secret"`   // with which the ceremonies of one run of the signer vouch for what they send each other
 	Identity     []byte `json:"identity"` // PKCS #8 of the key with which the signer endorses keys for users
@@ -78,14 +79,42 @@ func (s Setup) EnrolledSerial(claimed string) (string, error) {
 // SignerFolder is the folder in which a signer keeps its state.
 type SignerFolder string
 
+// childPrefix cannot begin the folder of a separate signer, which is an absolute path.
+const childPrefix = "child:"
+
+// ChildFolder returns the folder of a signer that runs as the server's child. Both have one user, so all its files are directly in the
+// server's folder of journals. The workers of releases that had no signer have left theirs there too.
+func ChildFolder(journals string) SignerFolder {
+	if abs, err := filepath.Abs(journals); err == nil {
+		journals = abs
+	}
+	return SignerFolder(childPrefix + journals)
+}
+
+// IsChild reports whether f is a [ChildFolder].
+func (f SignerFolder) IsChild() bool { return strings.HasPrefix(string(f), childPrefix) }
+
+// Path returns the folder's path.
+func (f SignerFolder) Path() string { return strings.TrimPrefix(string(f), childPrefix) }
+
+// ChildSocket returns where a signer that runs as the server's child listens.
+func (f SignerFolder) ChildSocket() string { return filepath.Join(f.Path(), "signer.socket") }
+
 // SharedMode is the mode of the files in [SignerFolder.Journals]. The server is in their group, so it can read and not change them.
 const SharedMode os.FileMode = 0o640
 
 // Journals returns the folder of the journals and state logs.
-func (f SignerFolder) Journals() string { return filepath.Join(string(f), "journals") }
+func (f SignerFolder) Journals() string { return f.below("journals") }
 
 // Private returns the folder that only the signer's user can enter.
-func (f SignerFolder) Private() string { return filepath.Join(string(f), "private") }
+func (f SignerFolder) Private() string { return f.below("private") }
+
+func (f SignerFolder) below(name string) string {
+	if f.IsChild() {
+		return f.Path()
+	}
+	return filepath.Join(f.Path(), name)
+}
 
 // Authority returns the path of the node's state log.
 func (f SignerFolder) Authority() string {
@@ -94,6 +123,10 @@ func (f SignerFolder) Authority() string {
 
 // Create makes the two folders below f, unless they exist.
 func (f SignerFolder) Create() error {
+	if f.IsChild() {
+		return os.MkdirAll(f.Path(), 0o700)
+	}
+
 	for folder, mode := range map[string]os.FileMode{f.Journals(): 0o750, f.Private(): 0o700} {
 		err := os.Mkdir(folder, mode)
 		if errors.Is(err, fs.ErrExist) {

@@ -1,6 +1,6 @@
 // Package worker is the entry point of the processes that hold a PIN and load a vendor's PKCS#11 module. Each is the program chancery-hsm,
-// or else a chancery that was copied alone. The signer's service (package service) starts them for the server; without a separate signer,
-// the server does that itself.
+// or else a chancery that was copied alone. The signer's service (package service) starts them for the server, and an operator's
+// command starts its own.
 //
 //	hsm-worker     internal/signer      signs; runs as long as its member is up
 //	hsm-ceremony   internal/ceremony    generates, copies and destroys keys under an approval, and then ends
@@ -20,8 +20,8 @@
 // from the token what each key is for, and parses every message. A ceremony process verifies the officers' signatures.
 //
 // That stops a faulty server, and keeps somebody who can write to the database from forging an approval or changing a key's purpose.
-// Without a separate signer it does not stop an intruder in the server's process, who has the user PINs and tells the children where their
-// files are. Behind a signer they are guarded, and the files guard.go have what they then refuse besides. See docs/security/model.md.
+// The server's processes are also guarded, and the files guard.go have what they then refuse besides. That stops an intruder in the server
+// if the signer has its own user. See docs/security/model.md.
 //
 // # What they write
 //
@@ -46,6 +46,7 @@ import (
 	"chancery/hsmstore/worker/internal/child"
 	"chancery/hsmstore/worker/internal/diagnosis"
 	"chancery/hsmstore/worker/internal/signer"
+	"chancery/hsmstore/worker/service"
 )
 
 // RunIfWorker must be the first thing in main and in every TestMain: when this
@@ -62,5 +63,7 @@ func RunIfWorker() {
 		os.Exit(child.Run(ceremony.Main))
 	case protocol.DoctorCommand:
 		os.Exit(child.Run(diagnosis.Main))
+	case protocol.SignerCommand:
+		os.Exit(service.RunAsChild(os.Args[2:]))
 	}
 }

@@ -35,7 +35,7 @@ func Evaluate(f *Facts) *Report {
 		keys.quotas, keys.keys, features.addAllDeclared, keys.rotations,
 		backups.recoveryLosses, backups.restore, backups.archive, backups.recoveryKeys,
 		access.https, access.credentials, access.adminToken, access.policyMistakes, access.endpoints, access.renewals,
-		j.qualifySummaries, security.secretsLeft, security.unusedFeatures, server.oneUser, server.signingLimits, server.protection,
+		j.qualifySummaries, security.secretsLeft, security.unusedFeatures, server.signerSecurity, server.signingLimits, server.protection,
 	} {
 		check()
 	}

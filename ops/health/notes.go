@@ -19,8 +19,4 @@ const (
 	// noteDatabaseAdopted reports that existing database rows were accepted without verification within the last 14 days. Review them
 	// once. See docs/operating/database-secret.md.
 	noteDatabaseAdopted = "database-adopted"
-
-	// noteNoSigner reports that the server can read the HSM PINs, because the CA runs without a separate signer. See
-	// docs/operating/upgrade.md#move-to-the-signer.
-	noteNoSigner = "one-user"
 )

@@ -61,7 +61,7 @@ type Parts struct {
 	AdminToken      func(context.Context) (admintoken.State, error)
 
 	Disks        []Disk
-	SignerFolder protocol.SignerFolder // "" in an installation without a separate signer
+	SignerFolder protocol.SignerFolder
 	BackupDir    string
 	LossesFile   string
 	RecoveryKeys func() (sets.Keys, error)

@@ -1,16 +1,15 @@
 package health
 
 import (
-	"fmt"
-
-	"chancery/api"
 	"chancery/feature/healthcheck"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/follower"
 	"chancery/hsmstore/protocol/keyuse"
 	"chancery/hsmstore/protocol/refusals"
+	"chancery/hsmstore/protocol/sopins"
 	"chancery/internal/event"
 	"chancery/internal/phrase"
+	"chancery/internal/plaintext"
 )
 
 // What can be wrong with the signer, apart from the HSMs that are down without it.
@@ -28,6 +27,19 @@ var (
 		Name: "signer-stopped", Job: healthcheck.Server, Event: event.LedgerAlarm, NotificationSubject: "signer of {node}",
 	}
 
+	// SignerNotSeparate reports that the signer runs under the server's user. An attacker who controls the server then has the PINs, and
+	// can sign anything without a vote. See docs/operating/upgrade.md#separate-the-signer.
+	SignerNotSeparate = &healthcheck.Kind{
+		Name: "signer-not-separate", Job: healthcheck.Security, Event: event.ServerProblem, NotificationSubject: "signer of {node}",
+	}
+
+	// SOPINLeft reports that the signer can read an SO PIN that `chancery hsm supply-so-pins` has not supplied. Together with the user
+	// PIN, it can extract every key. Chancery does not delete the file, because it may be the only copy. See
+	// docs/operating/hsms.md#so-pins.
+	SOPINLeft = &healthcheck.Kind{
+		Name: "so-pin-left", Job: healthcheck.Security, Event: event.ServerProblem, NotificationSubject: "HSM {subject} at {node}",
+	}
+
 	// SignerUnread reports that the server cannot read the signer's record of refused requests. See docs/operating/signer.md.
 	SignerUnread = &healthcheck.Kind{
 		Name: "signer-unread", Job: healthcheck.Server, Event: event.ServerProblem, NotificationSubject: "signer of {node}",
@@ -36,20 +48,25 @@ var (
 
 // Signer is the server's view of this node's signer.
 type Signer struct {
-	Lacking bool            // a production CA has none
-	Refused refusals.Record // what no operator has acknowledged yet
-	Stopped bool            // it signs only CRLs and checkpoints
-	Unread  error           // why the signer's state is not known
+	IsChild     bool            // of a production server
+	StraySOPINs []sopins.Stray  // in production
+	Refused     refusals.Record // what no operator has acknowledged yet
+	Stopped     bool            // it signs only CRLs and checkpoints
+	Unread      error           // why the signer's state is not known
 }
 
-// readSigner reads the signer's own record. folder is "" in an installation without a separate signer.
+// readSigner reads the signer's own records.
 func readSigner(folder protocol.SignerFolder, dev bool) (s Signer) {
-	if folder == "" {
-		return Signer{Lacking: !dev}
-	}
-
 	s.Refused, s.Unread = refusals.Read(folder)
 	s.Stopped = s.Unread == nil && follower.Stopped(folder, keyuse.KindCertificate) != nil
+	if dev {
+		return s
+	}
+
+	s.IsChild = folder.IsChild()
+	if s.Unread == nil {
+		s.StraySOPINs, s.Unread = sopins.ReadStray(folder)
+	}
 	return s
 }
 
@@ -88,15 +105,21 @@ func (e serverChecks) signer() {
 	})
 }
 
-// oneUser notes what a production CA lacks without a signer. It is advice and not a finding, because such a CA works as it always has.
-func (e serverChecks) oneUser() {
-	if !e.Signer.Lacking {
-		return
+// signerSecurity reports what would give an intruder the PINs.
+func (e serverChecks) signerSecurity() {
+	if e.Signer.IsChild {
+		e.add(healthcheck.Finding{
+			Kind: SignerNotSeparate, Severity: healthcheck.Warning, Subject: "signer",
+			Text:   phrase.Of("The signer runs under the server's user, so an attacker who controls the server could sign anything"),
+			Remedy: phrase.Literal("sudo chancery hsm trust --add-signer --ledger ID"),
+		})
 	}
 
-	e.report.Notes = append(e.report.Notes, api.Note{
-		Check:  noteNoSigner,
-		Text:   "The server's user can read the PINs, so an attacker who controls the server could sign anything without the officers",
-		Remedy: fmt.Sprintf("To move the PINs to a separate signer, follow %s", "docs/operating/upgrade.md#move-to-the-signer"),
-	})
+	for _, pin := range e.Signer.StraySOPINs {
+		e.add(healthcheck.Finding{
+			Kind: SOPINLeft, Severity: healthcheck.Warning, Subject: pin.HSM,
+			Text:   phrase.Of("The SO PIN of HSM %s is on this machine. Together with the user PIN, it can extract every key", pin.HSM),
+			Remedy: phrase.Of("Move it to removable storage: %s", "sudo mv "+plaintext.ShellQuote(pin.File)+" FOLDER"),
+		})
+	}
 }

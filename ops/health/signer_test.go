@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"chancery/hsmstore/protocol/sopins"
 	"chancery/internal/event"
 	"chancery/ops/health"
 	"chancery/test/kit/expect"
@@ -28,19 +29,28 @@ func TestUnreadRefusalsAreAWarning(t *testing.T) {
 	expect.Equal(t, "the state", f.report().Status().State, "warning")
 }
 
-func TestOneUserIsOnlyANote(t *testing.T) {
+func TestAChildSignerIsASecurityFinding(t *testing.T) {
 	f := sound(year)
-	f.Signer.Lacking = true
-	r := f.report()
+	f.Signer.IsChild = true
 
-	status := r.Status()
-	if len(status.Notes) != 1 {
-		t.Fatalf("the notes are %+v, want one", status.Notes)
+	findings := f.report().Status().Findings
+	if len(findings) != 1 {
+		t.Fatalf("the findings are %+v, want one", findings)
 	}
-	expect.Contains(t, "the remedy", status.Notes[0].Remedy, "docs/operating/upgrade.md#move-to-the-signer")
-	if status.State != "ok" || len(status.Findings) > 0 || len(r.Troubles("https://ca.example")) > 0 || len(r.Public()) > 0 {
-		t.Errorf("the note has changed the report: %+v", status)
+	expect.Equal(t, "the check", findings[0].Check, "signer-not-separate")
+	expect.Contains(t, "the remedy", findings[0].Remedy, "chancery hsm trust --add-signer")
+}
+
+func TestAStraySOPINIsASecurityFinding(t *testing.T) {
+	f := sound(year)
+	f.Signer.StraySOPINs = []sopins.Stray{{HSM: "alpha", File: "/run/so pins/alpha"}}
+
+	findings := f.report().Status().Findings
+	if len(findings) != 1 {
+		t.Fatalf("the findings are %+v, want one", findings)
 	}
+	expect.Equal(t, "the check", findings[0].Check, "so-pin-left")
+	expect.Contains(t, "the remedy", findings[0].Remedy, "sudo mv '/run/so pins/alpha' FOLDER")
 }
 
 func TestAStoppedSignerIsOneFinding(t *testing.T) {

@@ -14,7 +14,7 @@ const mostForBackups = 1.05
 
 // BenchmarkBackups compares a CA that keeps a backup current with one that has no backups, and so no redo log.
 func BenchmarkBackups(b *testing.B) {
-	// As in BenchmarkTwoUsers, the turns are many and short.
+	// The difference is smaller than what the machine's speed varies by within seconds, so the turns are many and short.
 	a := newArena(b)
 	a.rounds *= 10
 	a.turn /= 10

@@ -192,7 +192,7 @@ func cpu(s *site.Site) (server, workers time.Duration) {
 		return time.Duration(user+sys) * 10 * time.Millisecond
 	}
 
-	for _, pid := range s.Workers() {
+	for _, pid := range append(s.Workers(), s.SignerPIDs()...) {
 		workers += used(pid)
 	}
 

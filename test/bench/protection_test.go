@@ -22,7 +22,7 @@ const mostForProtection = 1.03
 
 // BenchmarkProtection compares a protected database with one that is not. On SQLite, only an earlier build has the latter.
 func BenchmarkProtection(b *testing.B) {
-	// As in BenchmarkTwoUsers, the turns are many and short.
+	// The difference is smaller than what the machine's speed varies by within seconds, so the turns are many and short.
 	a := newArena(b)
 	a.rounds *= 20
 	a.turn /= 10

@@ -47,7 +47,6 @@ func BenchmarkSignReleaseWitnessed(b *testing.B) {
 	for _, key := range []string{"ordinary", "witnessed"} {
 		s.Decided("key", "create", key, "--purpose", "code", "--algorithm", "RSA-3072")
 	}
-	s.ApproveSigningLimits()
 	s.AwaitCosignedProof("", "one.example")
 	s.PutInForce(map[string]string{"server/witnessed": fmt.Sprintf(`{"keys": {"witnessed": {"witnesses": [%q]}}}`, witness.Key())})
 

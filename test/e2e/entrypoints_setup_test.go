@@ -140,6 +140,7 @@ oidc:
   roles: {staff: [enroller]}
   allow_networks: [127.0.0.0/8]
 hsm:
+  signer: child
   backup_dir: @DIR@/%[1]s/manifests
 `
 

@@ -108,7 +108,7 @@ func (p *founded) verify(verifierArgs ...string) (grants int) {
 	return *report.Grants
 }
 
-// findings returns what chancery status reports, apart from the clock of the machine that runs the test.
+// findings returns what chancery status reports, apart from the clock of the machine that runs the test, and its single user.
 func (p *founded) findings() (texts []string) {
 	p.T.Helper()
 	var status struct {
@@ -119,7 +119,7 @@ func (p *founded) findings() (texts []string) {
 	}
 
 	for _, f := range status.Findings {
-		if f.Check != "clock-unsynchronized" {
+		if f.Check != "clock-unsynchronized" && f.Check != "signer-not-separate" {
 			texts = append(texts, f.Check+": "+f.Text)
 		}
 	}

@@ -189,25 +189,18 @@ func TestKeysRotate(whole *testing.T) {
 			t.Errorf("the key tls: the new version is confined to %v, want it on all HSMs", k.InUse().Confined)
 		}
 	})
-	t.Step("a new version inherits a certificate once, so that a revocation lasts", func() {
+	t.Step("a new version of a digest key gets no certificate for code without approval", func() {
 		decided("key create modules --purpose digest")
 		public := must1(x509.ParsePKIXPublicKey(must1(certfile.OnlyBlock([]byte(signingKey("modules").PublicKey), "PUBLIC KEY"))))
 		template := &x509.CertificateRequest{Subject: pkix.Name{CommonName: "Modules"}}
 		der := must1(x509.CreateCertificateRequest(rand.Reader, template, digestKey{s, "modules", public}))
 		csr := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der})
-		end := time.Now().Add(100 * day).UTC().Format(time.RFC3339)
-		request := map[string]string{"csr": string(csr), "profile": "code-signing", "not_after": end}
-		must1(s.API(s.Client(), s.Token(), "POST", "/api/v1/certificates", request, &struct{}{}))
-		decided("key rotate modules")
+		s.IssueApproved(s.TempFile("modules.csr", string(csr)), "code-signing", filepath.Join(s.Dir, "modules"))
+		expect.Contains(t, "the chain of the first version", signingKey("modules").Chain, "BEGIN CERTIFICATE")
 
-		chain := signingKey("modules").Chain
-		inherited := must1(certfile.Parse(must1(certfile.Certificates([]byte(chain)))[0]))
-		if inherited.Subject.CommonName != "Modules" || inherited.NotAfter.Format(time.RFC3339) != end {
-			t.Errorf("the certificate is for %s until %s, want Modules until %s", inherited.Subject, inherited.NotAfter, end)
-		}
-		says(0, "cert revoke "+serialIn(s.T, s.TempFile("inherited.pem", chain))+" --cause superseded")
+		decided("key rotate modules")
 		if chain := signingKey("modules").Chain; chain != "" {
-			t.Errorf("the revoked certificate was issued again:\n%s", chain)
+			t.Errorf("the new version has a certificate that nobody has approved:\n%s", chain)
 		}
 	})
 	policies := whole.TempDir()

@@ -82,9 +82,9 @@ func TestNodes(t *testing.T) {
 	await.Until(t, "the second node can use the new key", func() bool {
 		return strings.Contains(cb.Run(0, "key", "list"), "shared") && strings.Contains(cb.Run(0, "key", "show", "shared"), "usable")
 	})
-	// The officers change on one node; the workers of the other are told, too.
+	// The officers change on one node; the signer of the other is told, too.
 	ca.Approve(nil, "people", "add", "officer-3", "--public-key", newOfficer(a, "officer-3"), "--role", "crypto-officer")
-	await.Until(t, "all workers know the new officer", func() bool {
+	await.Until(t, "both signers know the new officer", func() bool {
 		for _, known := range append(userLists(a), userLists(b)...) {
 			if strings.Count(known, "\n") != 2 {
 				return false

@@ -25,11 +25,11 @@ func newOfficer(s *site.Site, name string) (public string) {
 	return file + ".pub"
 }
 
-// userLists returns the lines "roster …" of the account of each HSM member.
+// userLists returns the lines "roster …" of the signer's account.
 func userLists(s *site.Site) (out []string) {
 	s.T.Helper()
 
-	files, err := filepath.Glob(filepath.Join(s.Dir, "journal", "*.mandates"))
+	files, err := filepath.Glob(filepath.Join(s.Dir, "journal", "hsm-signer.mandates"))
 	if err != nil || len(files) == 0 {
 		s.T.Fatalf("no accounts of ceremonies: %v", err)
 	}

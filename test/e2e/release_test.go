@@ -252,11 +252,14 @@ func TestApproversCheckARelease(whole *testing.T) {
 
 	dir, copies := scripts(t, "release", 3), scripts(t, "release", 3)
 	inner := packages.File{Name: "tools/install.ps1", Content: "Write-Host inner\r\n"}
-	app := packages.MSIX(t, publisher, inner)
-	for name, content := range map[string][]byte{"app.msix": app, "app.zip": packages.ZIP(t, inner)} {
-		writeFile(t, filepath.Join(dir, name), string(content))
-		writeFile(t, filepath.Join(copies, name), string(content))
-	}
+	archive := string(packages.ZIP(t, inner))
+	writeFile(t, filepath.Join(dir, "app.zip"), archive)
+	writeFile(t, filepath.Join(copies, "app.zip"), archive)
+
+	t.Step("no approval covers a package whose digest depends on the signatures inside it", func() {
+		app := s.TempFile("app.msix", string(packages.MSIX(t, publisher, inner)))
+		expect.Contains(t, "the refusal", s.sign(4, "build-a", app, "--inside"), "sign the files before you pack them")
+	})
 
 	command := []string{dir, "--inside", "--timestamp"}
 	var id string
@@ -277,7 +280,7 @@ func TestApproversCheckARelease(whole *testing.T) {
 
 	t.Step("an approver needs all the files", func() {
 		expect.Contains(t, "no files", s.runAs(2, "rita", "approve", "sign", id), "--file")
-		expect.Contains(t, "one file", s.runAs(7, "rita", "approve", "sign", id, "--file", filepath.Join(copies, "s0.ps1")), "4 more")
+		expect.Contains(t, "one file", s.runAs(7, "rita", "approve", "sign", id, "--file", filepath.Join(copies, "s0.ps1")), "3 more")
 	})
 
 	t.Step("others see that an approver's copy differs", func() {
@@ -291,14 +294,14 @@ func TestApproversCheckARelease(whole *testing.T) {
 		expect.Lacks(t, "the request that is shown", out, `"signature":"M`)
 	})
 
-	t.Step("one approval signs the files, the content of packages, and the packages", func() {
+	t.Step("one approval signs the files and the content of archives", func() {
 		vote := s.runAs(0, "rita", "approve", "sign", id, "--file", copies, "--wait")
 		expect.Lacks(t, "the vote of an approver, who cannot read the audit log", vote, "not proved")
-		expect.Contains(t, "the report", s.sign(0, "build-a", command...), "Signed 6 files and 2 inside packages")
+		expect.Contains(t, "the report", s.sign(0, "build-a", command...), "Signed 3 files and 1 inside")
 		expect.Contains(t, "verify", s.Command(7, "verify", dir), "FAILED: "+filepath.Join(dir, "app.zip"))
 		s.Command(0, "verify", dir, "--exclude", "app.zip")
 
-		for _, f := range packages.Files(t, must1(os.ReadFile(filepath.Join(dir, "app.msix")))) {
+		for _, f := range packages.Files(t, must1(os.ReadFile(filepath.Join(dir, "app.zip")))) {
 			if f.Name == inner.Name {
 				s.Command(0, "verify", s.TempFile("install.ps1", f.Content))
 			}
@@ -361,8 +364,7 @@ func TestApproversCheckARelease(whole *testing.T) {
 	})
 
 	t.Step("both verifiers accept the approvals, and count the checked hashes", func() {
-		// The same script is in both packages, and is signed once.
-		expect.Equal(t, "checked hashes", s.Settled().Hashes.Checked, uint64(9))
+		expect.Equal(t, "checked hashes", s.Settled().Hashes.Checked, uint64(6))
 		s.ExportVerify()
 	})
 

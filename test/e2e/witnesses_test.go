@@ -159,7 +159,6 @@ func TestReleaseIsSignedWithAWitnessedKey(t *testing.T) {
 	introduce(s, one)
 
 	s.Decided("key", "create", "release", "--purpose", "document", "--algorithm", "P-256")
-	s.ApproveSigningLimits()
 	s.AwaitCosignedProof("", "one.example")
 	s.PutInForce(map[string]string{"server/witnessed": fmt.Sprintf(`{"keys": {"release": {"witnesses": [%q]}}}`, one.Key())})
 

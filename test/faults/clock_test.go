@@ -25,7 +25,6 @@ func TestSettingTheClockRaisesNoAlarm(whole *testing.T) {
 	s.OwnGenesis = true
 	s.UseMovableClock()
 	s.Start()
-	s.ApproveSigningLimits()
 	s.Stop()
 	s.MoveBehindSigner()
 	s.Start()

@@ -188,6 +188,7 @@ archive: {after: 5s, folder: %[9]s/archive-link}
 sealing: {timeout: 30s}
 backup: {encrypt_to: [%[9]s/recovery.key.pub], to: [{name: other-site, folder: %[9]s/backups}]}
 hsm:
+  signer: child
   backup_dir: %[8]s/manifests
 `
 
@@ -232,7 +233,6 @@ func (c *cluster) create() clients.CA {
 
 	first.Init("--designate", backupHSM)
 	c.setUpFeatures(first)
-	first.ApproveSigningLimits()
 	c.writeManifest()
 	ca := c.describe(first)
 	first.Stop()

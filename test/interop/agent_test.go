@@ -90,7 +90,7 @@ func TestAgent(t *testing.T) {
 		certify(p, "shop", "tls-server")
 		p.Do(strings.NewReplacer("web", "program", "-subj / ", "-subj /O=Example/CN=Build ",
 			"-addext subjectAltName=DNS:www.example.internal ", "").Replace(request))
-		certify(p, "program", "code-signing")
+		p.IssueApproved(filepath.Join(p.Dir, "program.csr"), "code-signing", filepath.Join(p.Dir, "program"))
 
 		// pkcs11-tool signs in parts.
 		p.Do(`echo hello | openssl dgst -sha256 -binary > digest

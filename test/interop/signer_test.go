@@ -15,7 +15,7 @@ import (
 
 const (
 	signerPage = "docs/operating/signer.md"
-	moveSteps  = "docs/operating/upgrade.md#move-to-the-signer"
+	moveSteps  = "docs/operating/upgrade.md#separate-the-signer"
 )
 
 // mustRun runs a script that has to succeed on a machine, and returns what it printed.

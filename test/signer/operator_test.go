@@ -19,6 +19,7 @@ import (
 	"chancery/test/kit/program"
 	"chancery/test/kit/site"
 	"chancery/test/kit/story"
+	"chancery/test/kit/tier"
 )
 
 // asRoot runs a command on the CA's machine, and expects an exit code.
@@ -100,26 +101,38 @@ func giveTokensTo(p *site.WithSigner, user string) {
 	program.Must(p.T, nil, "chown", append([]string{"-R", user}, must(filepath.Glob(p.TokenFile("*", "")))...)...)
 }
 
-// foundWithOneUser creates and starts a CA whose server has the PINs, and returns its ledger's ID.
-func foundWithOneUser(p *site.WithSigner) (ledger string) {
+// foundByPreviousRelease has the previous release create a CA without a signer, and so without signing limits. It starts this release's
+// server, and returns the audit log's ID.
+func foundByPreviousRelease(p *site.WithSigner) (ledger string) {
 	p.T.Helper()
 
 	giveTokensTo(p, "nobody")
 	p.ConfigureHSMs(p.HSMs + "  backups:\n" + p.Backups + p.More)
+	p.ReplaceInConfiguration("  signer: child\n", "")
 	program.Must(p.T, nil, "chmod", "644", p.Config)
-	ledger = digestAfter(p.T, "Audit log ID", p.Init("--designate", "far"))
+
+	previous := filepath.Join(p.Dir, "chancery-previous")
+	program.Must(p.T, nil, "install", program.Previous(p.T), previous)
+	args := []string{"init", "--config", p.Config, "--admin-token", filepath.Join(p.Dir, "admin.token"), "--designate", "far"}
+	for _, officer := range []string{"alice", "bob"} {
+		key := filepath.Join(p.Dir, officer+".pem")
+		program.Must(p.T, nil, p.Bin, "people", "new-key", officer, "--out", key)
+		args = append(args, "--officer", officer+"="+key+".pub")
+	}
+	ledger = digestAfter(p.T, "Ledger ID", program.Must(p.T, nil, previous, args...))
 
 	program.Must(p.T, nil, "chown", append([]string{"root"}, must(filepath.Glob(p.TokenFile("*", "so-pin")))...)...)
 	p.Start()
 	return ledger
 }
 
-func TestCAWithOneUserMovesOver(whole *testing.T) {
+func TestCAOfThePreviousReleaseGetsASeparateSigner(whole *testing.T) {
+	tier.Long(whole)
 	whole.Parallel()
 	p := site.NewWithSigner(whole)
 	t := story.Of(whole)
 
-	ledger := foundWithOneUser(p)
+	ledger := foundByPreviousRelease(p)
 	served := func() string { return must(statelog.Read(p.Folder.Authority())).Ledger }
 	trust := func(want int, more ...string) string {
 		return asRoot(p, want, append([]string{"hsm", "trust", "--ledger", ledger}, more...)...)
@@ -127,16 +140,20 @@ func TestCAWithOneUserMovesOver(whole *testing.T) {
 	var officers string
 
 	t.Step("the status says what it lacks", func() {
-		p.Says(0, "chancery docs operating/upgrade#move-to-the-signer", "status")
-		expect.Contains(t, "hsm trust without a signer", trust(3), "has no hsm.signer")
+		p.Says(0, "sudo chancery hsm trust --add-signer", "status")
+		expect.Contains(t, "hsm trust without a signer", trust(3), "names no separate signer")
 
 		key := filepath.Join(p.Dir, "carol.pem")
 		program.Must(t, nil, p.Bin, "people", "new-key", "carol", "--out", key)
+		p.Run(0, "approve", "cancel", serversRequest(p))
 		p.Act("people", "add", "carol", "--public-key", key+".pub", "--role", "crypto-officer")
 	})
 
-	t.Step("it needs ceilings first, and a new CA does not ask for them", func() {
-		expect.Lacks(t, "the requests", p.Run(0, "approve", "list"), "Update the signing limits")
+	t.Step("it needs signing limits first", func() {
+		asked := ask(p, "hsm", "ceilings", "propose", "--reason", "ticket 4711")
+		p.Says(0, "ticket 4711", "approve", "show", asked)
+		p.Run(0, "approve", "cancel", asked)
+
 		out, _ := p.Try(apply(p, "server/names", `{"permit": ["dns:lab.example"]}`)...)
 		expect.Contains(t, "bounding its names", out, "has none yet")
 
@@ -146,13 +163,12 @@ func TestCAWithOneUserMovesOver(whole *testing.T) {
 		expect.ErrorIs(t, "putting the settings back", os.WriteFile(p.Config, []byte(oneUser), 0o600), nil)
 	})
 
-	t.Step("an upgrade asks for them once", func() {
+	t.Step("a start asks for them again, but not twice", func() {
 		early := ask(p, "key", "create", "early", "--purpose", "document", "--algorithm", "P-256")
 		expect.Lacks(t, "a request without ceilings", p.Run(0, "approve", "show", early, "--json"), `"terms"`)
 		p.Run(0, "approve", "cancel", early)
 
 		p.S.Stop()
-		changeDatabase(p, "UPDATE setting SET name = 'ceilings-offered earlier' WHERE name LIKE 'ceilings-offered %'")
 		p.Start()
 		first := serversRequest(p)
 		p.S.Stop()

@@ -461,12 +461,13 @@ func serversRequest(p *site.WithSigner) string {
 }
 
 func TestSignerWithoutSigningLimitsSignsNothing(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	b := prepareBackups(t)
 	p := b.WithSigner
 
-	// The CA has one user, and its lost database is recovered behind a signer.
-	b.ledger = foundWithOneUser(p)
+	// The CA has no signing limits, and its lost database is recovered behind a separate signer.
+	b.ledger = foundByPreviousRelease(p)
 	p.Run(0, "backup")
 	p.S.Stop()
 	b.lose("database/*")
@@ -487,7 +488,6 @@ func TestSignerWithoutSigningLimitsSignsNothing(t *testing.T) {
 	expectSigningLimitsInStep(p)
 }
 
-// With one user only the server checks, so that the officers can try their signing limits before they move over.
 func TestEveryNodeFollowsTheSigningLimits(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()
@@ -497,7 +497,6 @@ func TestEveryNodeFollowsTheSigningLimits(t *testing.T) {
 	second := first.AnotherNode("second")
 	second.Start()
 
-	first.Decided("hsm", "ceilings", "propose")
 	expect.Outcome(t, "timestamps", errors.Join(stampAtOnce(second.HTTP, 20)...), "")
 
 	shown := first.RunCeremony(first.TempFile("ceremony.yaml", `ceremony: A second CA

@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -31,7 +32,7 @@ func TestSOPINsAreSuppliedForOneRequest(whole *testing.T) {
 	p.StartSigner()
 	p.Start()
 
-	supplied := func() []string { return must(filepath.Glob(filepath.Join(run, "*so-pin*"))) }
+	supplied := func() []string { return must(filepath.Glob(filepath.Join(run, "*so-pin*"))) } // with their leases
 	asked := p.Run(5, "key", "create", "orders", "--purpose", "sealing")
 	id := regexp.MustCompile(`([0-9a-f]{16}) waits for`).FindStringSubmatch(asked)[1]
 	supply := []string{"hsm", "supply-so-pins", id, "--from", safe}
@@ -48,7 +49,7 @@ func TestSOPINsAreSuppliedForOneRequest(whole *testing.T) {
 		for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGHUP} {
 			cmd := exec.Command(p.Bin, append(supply, "--config", p.Config)...)
 			expect.Outcome(t, "starting the command", cmd.Start(), "")
-			await.Until(t, "the PINs are there", func() bool { return len(supplied()) >= 3 })
+			await.Until(t, "the PINs are there", func() bool { return len(supplied()) >= 6 })
 			expect.Outcome(t, "sending the signal", cmd.Process.Signal(signal), "")
 			_ = cmd.Wait() // it fails, as it should
 			expect.Equal(t, "the files after "+signal.String(), len(supplied()), 0)
@@ -59,15 +60,41 @@ func TestSOPINsAreSuppliedForOneRequest(whole *testing.T) {
 		only := site.SecretFile(t, run, "far-so-pin", "the only copy")
 		expect.Contains(t, "the command", asRoot(p, 5, append(supply, "--timeout", "1s")...), "is already there")
 		expect.Equal(t, "the file", string(must(os.ReadFile(only))), "the only copy\n")
+
+		program.Must(t, nil, "chown", site.SignerUser, only)
+		await.Until(t, "the status names the file", func() bool {
+			status, _ := p.Try("status")
+			return strings.Contains(status, "sudo mv "+only)
+		})
 		program.Must(t, nil, "rm", only)
 	})
 
+	supplyAndKill := func(more ...string) {
+		cmd := exec.Command(p.Bin, slices.Concat(supply, more, []string{"--config", p.Config})...)
+		expect.Outcome(t, "starting the command", cmd.Start(), "")
+		await.Until(t, "the PINs are there", func() bool { return len(supplied()) >= 6 })
+		expect.Outcome(t, "killing the command", cmd.Process.Kill(), "")
+		_ = cmd.Wait() // it was killed
+	}
+	areRemoved := func() bool { return len(supplied()) == 0 }
+
+	t.Step("if the command is killed, the signer removes them after the timeout, or when it starts", func() {
+		supplyAndKill("--timeout", "5s")
+		await.Until(t, "the PINs are removed", areRemoved)
+
+		supplyAndKill()
+		p.StopSigner(syscall.SIGTERM)
+		p.StartSigner()
+		expect.Equal(t, "the files after a restart", len(supplied()), 0)
+	})
+
 	t.Step("the approved request runs, and they are removed", func() {
+		supplyAndKill()
 		for _, officer := range []string{"alice", "bob"} {
 			p.Run(0, "approve", "sign", id, "--yes", "--officer", officer, "--officer-key", filepath.Join(p.Dir, officer+".pem"))
 		}
 		expect.Contains(t, "the command", asRoot(p, 0, supply...), id+": done")
-		expect.Equal(t, "the files", len(supplied()), 0)
+		await.Until(t, "the PINs are removed", areRemoved)
 		p.Run(0, "key", "show", "orders")
 	})
 }

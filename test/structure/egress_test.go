@@ -18,19 +18,17 @@ var connecting = regexp.MustCompile(`\b(` + strings.Join([]string{
 
 // ownConnections are the files that may do so outside package egress, and why.
 var ownConnections = map[string]string{
-	"acme/validation/http01.go":            "a host that is being validated has no certificate to verify yet",
-	"acme/validation/tlsalpn01.go":         "the certificate is the proof, and is not verified",
-	"acme/validation/query.go":             "it asks the operator's resolvers, and not the system's",
-	"ca/endpoint/check.go":                 "it collects a certificate, valid or not, over a connection from egress",
-	"dbstore/postgres.go":                  "PostgreSQL's URL has its own roots, and the connection its own options for TCP",
-	"internal/systemd/systemd.go":          "it connects to systemd's Unix socket",
-	"hsmstore/internal/process/service.go": "the Unix socket of the signer",
-	"hsmstore/protocol/service.go":         "the same, to see whether the signer answers",
-	"hsmstore/worker/service/service.go":   "the same, to see whether a signer is running",
-	"cmd/internal/sshclient/users.go":      "it connects to the Unix socket of the SSH agent",
-	"signing/agent/socket.go":              "it connects to its own Unix socket",
-	"signing/signclient/verify.go":         "the system's roots verify a signed file",
-	"web/server.go":                        "it configures the listeners",
+	"acme/validation/http01.go":       "a host that is being validated has no certificate to verify yet",
+	"acme/validation/tlsalpn01.go":    "the certificate is the proof, and is not verified",
+	"acme/validation/query.go":        "it asks the operator's resolvers, and not the system's",
+	"ca/endpoint/check.go":            "it collects a certificate, valid or not, over a connection from egress",
+	"dbstore/postgres.go":             "PostgreSQL's URL has its own roots, and the connection its own options for TCP",
+	"internal/systemd/systemd.go":     "it connects to systemd's Unix socket",
+	"hsmstore/protocol/service.go":    "the Unix socket of the signer",
+	"cmd/internal/sshclient/users.go": "it connects to the Unix socket of the SSH agent",
+	"signing/agent/socket.go":         "it connects to its own Unix socket",
+	"signing/signclient/verify.go":    "the system's roots verify a signed file",
+	"web/server.go":                   "it configures the listeners",
 
 	"verifier/watch/remote/connect.go": "the second verifier shares no code with the server",
 }

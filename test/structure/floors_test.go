@@ -70,7 +70,7 @@ var only = []struct{ imported, by, why string }{
 		"what runs beside the PIN is never called by the server",
 	},
 	{"chancery/hsmstore/worker/awskms", "hsmstore/worker/awskms cmd/chancery-awskms", "all other code sees AWS KMS as a PKCS#11 token"},
-	{"chancery/hsmstore/worker/service", "cmd/chancery-hsm", "the signer's service is never the server's program"},
+	{"chancery/hsmstore/worker/service", "cmd/chancery-hsm hsmstore/worker", "the signer's service never runs in the server's process"},
 	{"chancery/hsmstore/worker/attacktest", "", "it is for tests"},
 	{"chancery/hsmstore/worker/internal/tokentest", "", "it is for tests"},
 	{"chancery/hsmstore/internal/officertest", "", "it is for tests"},

@@ -139,11 +139,12 @@ type Config struct {
 	//	      pin: credential:far-pin
 	//	      so_pin: file:/run/chancery-hsm/so-pins/far-so-pin
 	HSM struct {
-		// Signer is the socket of the signer, a separate service that keeps the PINs from the server. Without this setting, the server
-		// reads the PINs and starts the HSM worker processes itself. See docs/operating/signer.md.
+		// Signer is the socket of the signer, a separate service that keeps the PINs from the server. With the value `child`, the server
+		// starts the signer itself, under its own user, and `chancery status` reports that as a weakness. `chancery init` requires this
+		// setting; for an existing CA that lacks it, `child` applies. See docs/operating/signer.md.
 		Signer string `yaml:"signer,omitempty"`
 
-		// SignerFolder is where the signer keeps its journals and its identity key. By default this is `/var/lib/chancery-hsm`.
+		// SignerFolder is where a separate signer keeps its journals and its identity key. By default this is `/var/lib/chancery-hsm`.
 		SignerFolder string `yaml:"signer_folder,omitempty"`
 
 		// Members lists the HSMs that hold the keys.
@@ -266,8 +267,9 @@ type Config struct {
 
 	held map[string]hsmconfig.Secret // PINs that were read while the process still had access, see [Config.BecomeServiceUser]
 
-	operator  *operator // set in an operator's command of an installation with a signer
-	onlyTries bool      // see [Config.LeaveSignerAlone]
+	operator     *operator // set in an operator's command of an installation with a signer
+	onlyTries    bool      // see [Config.LeaveSignerAlone]
+	childRunning bool      // see [Config.ForServer]
 }
 
 // OIDCConfig is an OpenID provider with which users sign in at the console.

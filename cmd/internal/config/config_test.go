@@ -22,6 +22,9 @@ func TestExampleConfig(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	expect.Equal(t, "hsm.signer", c.HSM.Signer, PackagedSocket)
+	c.files = nil // the test's user can change the checkout
+	c.HSM.SignerFolder = "/absent"
 	if err := c.CheckProduction(); err != nil {
 		t.Error(err)
 	}
@@ -158,18 +161,6 @@ func TestSOPINSources(t *testing.T) {
 		if got != want {
 			t.Errorf("so_pin %q is %q", source, got)
 		}
-	}
-}
-
-func TestOverlayMergesMapsAndReplacesTheRest(t *testing.T) {
-	base := map[string]any{"a": map[string]any{"x": 1, "y": []any{1, 2}}, "b": "old"}
-	got := merge(base, map[string]any{"a": map[string]any{"y": []any{3}, "z": 4}, "b": "new"})
-	a := got["a"].(map[string]any)
-	if a["x"] != 1 || len(a["y"].([]any)) != 1 || a["z"] != 4 || got["b"] != "new" {
-		t.Errorf("merge = %v, want a.x = 1, one item in a.y, a.z = 4 and b = new", got)
-	}
-	if base["b"] != "old" {
-		t.Error("the base was changed")
 	}
 }
 

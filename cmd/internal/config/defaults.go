@@ -4,6 +4,8 @@ import (
 	"net"
 	"net/url"
 	"path/filepath"
+
+	"chancery/hsmstore/hsmconfig"
 )
 
 // Default values. They match the Debian package, so that its configuration names only what differs from site to site.
@@ -16,7 +18,7 @@ const (
 )
 
 // DefaultJournal is the default of ledger.journal.
-const DefaultJournal = "/var/lib/chancery-journal/intents"
+const DefaultJournal = hsmconfig.DefaultJournal
 
 // fillDefaults sets each omitted setting to its default.
 func (c *Config) fillDefaults() {

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"errors"
 	"io"
 	"os"
@@ -107,17 +106,22 @@ const (
 // hsmSection matches the section's first line, and the indentation of its first setting.
 var hsmSection = regexp.MustCompile(`(?m)^(hsm:.*\n)((?:\s*#.*\n|\s*\n)*)( +)`)
 
-// AddSigner has the configuration use the package's signer, and its folder for SO PINs. A signer that is already there stays.
+var childSignerLine = regexp.MustCompile(`(?m)^( +signer: +)["']?child["']?`)
+
+// AddSigner has the configuration use the package's signer, and its folder for SO PINs. A separate signer that is already there stays.
 func AddSigner() Edit {
 	return Edit{
 		Text: func(text string) string {
 			if c, err := parseConfig("", []byte(text)); err == nil && c.HSM.Signer == "" {
 				text = hsmSection.ReplaceAllString(text, "${1}${3}signer: "+PackagedSocket+"\n${2}${3}")
 			}
+			text = childSignerLine.ReplaceAllString(text, "${1}"+PackagedSocket)
 			return strings.ReplaceAll(text, serverSOPINs, SignerSOPINs)
 		},
 		Settings: func(c *Config) {
-			c.HSM.Signer = cmp.Or(c.HSM.Signer, PackagedSocket)
+			if c.HasChildSigner() {
+				c.HSM.Signer = PackagedSocket
+			}
 			for _, tokens := range [][]HSMConfig{c.HSM.Members, c.HSM.Backups} {
 				for i := range tokens {
 					tokens[i].SOPIN = strings.ReplaceAll(tokens[i].SOPIN, serverSOPINs, SignerSOPINs)

@@ -3,6 +3,7 @@ package config_test
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"chancery/cmd/internal/config"
@@ -49,7 +50,7 @@ func TestAddSigner(t *testing.T) {
 	const before = "hsm: # tokens\n# first\n    members:\n    - {name: a, so_pin: 'file:/run/chancery-so-pins/a'}\n"
 	const want = "hsm: # tokens\n    signer: /run/chancery-hsm/socket\n# first\n    members:\n" +
 		"    - {name: a, so_pin: 'file:/run/chancery-hsm/so-pins/a'}\n"
-	for _, text := range []string{before, want} {
+	for _, text := range []string{before, want, strings.Replace(want, config.PackagedSocket, "child", 1)} {
 		got, err := edited(t, text, config.AddSigner())
 		expect.Outcome(t, "Apply", err, "")
 		expect.Equal(t, "the file", got, want)

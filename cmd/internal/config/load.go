@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"maps"
 	"os"
 	"strings"
 
@@ -46,7 +45,7 @@ func Load(path, overlay string) (*Config, error) {
 		return nil, exit.Errorf(exit.Config, "config %s: %w", overlay, err)
 	}
 
-	merged, err := yaml.Marshal(merge(base, top))
+	merged, err := yaml.Marshal(yamlfile.Merge(base, top))
 	if err != nil {
 		return nil, exit.Errorf(exit.Config, "config %s: %w", overlay, err)
 	}
@@ -109,24 +108,6 @@ func readConfig(path string) ([]byte, error) {
 	return raw, nil
 }
 
-func merge(base, top map[string]any) map[string]any {
-	out := maps.Clone(base)
-	if out == nil {
-		out = map[string]any{}
-	}
-
-	for k, v := range top {
-		b, bok := out[k].(map[string]any)
-		t, tok := v.(map[string]any)
-		if bok && tok {
-			v = merge(b, t)
-		}
-		out[k] = v
-	}
-
-	return out
-}
-
 func parseConfig(path string, raw []byte) (*Config, error) {
 	var c Config
 	if len(bytes.TrimSpace(raw)) == 0 {
@@ -147,7 +128,7 @@ func parseConfig(path string, raw []byte) (*Config, error) {
 }
 
 // checkValuesGiven refuses a key without a value where the default would silently mean another database, node or address, all
-// features, or no signer. Such a line is what a failed template leaves. Other keys have always been allowed to be empty.
+// features, or a child signer. Such a line is what a failed template leaves. Other keys have always been allowed to be empty.
 func checkValuesGiven(raw []byte) error {
 	var top map[string]any
 	if err := yamlfile.Decode(raw, &top); err != nil {

@@ -28,7 +28,7 @@ func (c *Config) BecomeOperator(needs ...func(HSMConfig) string) error {
 func (c *Config) CheckOperator() error {
 	if c.Signer().IsRemote() {
 		return exit.Errorf(exit.Usage, "the configuration file has hsm.signer, so this command must write to %s; run it with sudo",
-			c.signerFolder())
+			c.SignerFolder())
 	}
 	return nil
 }
@@ -37,25 +37,25 @@ func (c *Config) CheckOperator() error {
 // signer's folder. Call it before the command changes its user.
 func (c *Config) LeaveSignerAlone() { c.onlyTries = true }
 
-// IgnoreAbsentSigner lets a machine without the signer's folder count as an installation without a separate signer. A backup site may have
+// IgnoreAbsentSigner lets a machine without the signer's folder do without it. A backup site may have
 // a copy of the configuration.
 func (c *Config) IgnoreAbsentSigner() {
-	if _, err := os.Stat(string(c.signerFolder())); errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(c.SignerFolder().Path()); errors.Is(err, fs.ErrNotExist) {
 		c.IgnoreSigner()
 	}
 }
 
 // IgnoreSigner is for a command that reaches no token at all.
 func (c *Config) IgnoreSigner() {
-	c.HSM.Signer = ""
+	c.HSM.Signer = hsmconfig.ChildSigner
 	c.HSM.SignerFolder = ""
 }
 
-// BorrowSignerUser is for a command that tries tokens and opens no database. In an installation with a signer, root starts the HSM
+// BorrowSignerUser is for a command that tries tokens and opens no database. With a separate signer, root starts the HSM
 // processes as the signer's user, and stays root for the files that the command writes: the server must not own a device's profile.
 func (c *Config) BorrowSignerUser(needs ...func(HSMConfig) string) error {
 	c.LeaveSignerAlone()
-	if c.HSM.Signer == "" || os.Geteuid() != 0 {
+	if c.HasChildSigner() || os.Geteuid() != 0 {
 		return c.operateAsSigner()
 	}
 
@@ -105,7 +105,7 @@ func (c *Config) checkDevicesProtected() error {
 
 // SignerRisks says what on this machine would keep the signer or the server from starting with this configuration.
 func (c *Config) SignerRisks() (risks []string) {
-	if c.HSM.Signer == "" {
+	if c.HasChildSigner() {
 		return nil
 	}
 

@@ -21,7 +21,7 @@ type pinSources struct {
 
 func (c *Config) pinSources() pinSources {
 	p := pinSources{Credentials: hsmconfig.ServerCredentials, held: c.held, signer: c.Signer()}
-	if p.signer != nil {
+	if !c.HasChildSigner() {
 		p.Credentials = hsmconfig.SignerCredentials
 	}
 	return p

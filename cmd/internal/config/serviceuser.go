@@ -17,14 +17,14 @@ import (
 // command needs are read first, as only root may have access; the SO PIN is read for ceremonies only (P5). It does nothing
 // for other users, and where the files are root's own.
 //
-// In an installation with a signer, it also makes this an operator's command, which starts the HSM processes itself and as the
+// With a separate signer, it also makes this an operator's command, which starts the HSM processes itself and as the
 // signer's user. They do what the server cannot ask for, such as a genesis.
 func (c *Config) BecomeServiceUser(needs ...func(HSMConfig) string) error {
 	uid, err := c.serviceUser()
 	if err != nil {
 		return err
 	}
-	if c.HSM.Signer != "" && os.Geteuid() == 0 {
+	if !c.HasChildSigner() && os.Geteuid() == 0 {
 		return c.becomeBothUsers(uid, needs)
 	}
 	if uid == 0 {
@@ -48,7 +48,7 @@ func (c *Config) becomeBothUsers(server int, needs []func(HSMConfig) string) err
 	}
 	if server == 0 || signer == 0 || server == signer {
 		return exit.Errorf(exit.Config, "config: with hsm.signer, %s must belong to the server's user and %s to the signer's; "+
-			"they must be two users, and neither of them root", filepath.Dir(c.Ledger.Journal), c.signerFolder())
+			"they must be two users, and neither of them root", filepath.Dir(c.Ledger.Journal), c.SignerFolder())
 	}
 	if err := c.checkFilesProtected(); err != nil {
 		return err

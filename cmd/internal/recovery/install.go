@@ -113,22 +113,8 @@ func (in installer) installJournals(j chosenJournals) (done []string, err error)
 
 // installWorkerFiles restores the workers' journals and the tokens' state logs from a folder of a backup.
 func (in installer) installWorkerFiles(from string) error {
-	if in.cfg.Signer() != nil {
-		_, err := copyTokenFiles(in.cfg, from)
-		return err
-	}
-
-	files, err := filepath.Glob(filepath.Join(from, "hsm-*"))
-	if err != nil {
-		return err
-	}
-	for _, file := range files {
-		if err := installFile(file, filepath.Join(in.cfg.WorkerFolder(), filepath.Base(file))); err != nil {
-			return err
-		}
-	}
-
-	return nil
+	_, err := copyTokenFiles(in.cfg, from)
+	return err
 }
 
 // installSignerFiles is for a node that has lost the signer's folder, and still has the journals of the server.
@@ -137,7 +123,7 @@ func (in installer) installSignerFiles() error {
 	if err != nil {
 		return err
 	}
-	if in.cfg.Signer() == nil || served != "" {
+	if served != "" {
 		return nil
 	}
 
@@ -231,12 +217,10 @@ func (in installer) makeRoomForRestore() (done []string, err error) {
 	}
 	note("journals are", folder)
 
-	if in.cfg.Signer() != nil {
-		if folder, err = setAsideSignerFiles(in.cfg); err != nil {
-			return nil, err
-		}
-		note("files of the signer are", folder)
+	if folder, err = setAsideSignerFiles(in.cfg); err != nil {
+		return nil, err
 	}
+	note("files of the signer are", folder)
 
 	if hasContent(anchor) {
 		if folder, err = setAside(filepath.Dir(anchor), anchor); err != nil {

@@ -205,13 +205,9 @@ func (a *approvedRecovery) setAsideAnchors(ctx context.Context) (SetAside, error
 	return SetAside{Checkpoints: moved, File: file, NodeKnew: a.loss.Known, RequestKnew: a.decided.Known}, err
 }
 
-// tellSigner delivers the officers' decisions to the signer, if there is one. On a new machine, the operator has named its audit log, and
+// tellSigner delivers the officers' decisions to the signer. On a new machine, the operator has named its audit log, and
 // the officers have just shown with their signatures who they are.
 func (a *approvedRecovery) tellSigner(ctx context.Context, confirmedLedger string) error {
-	if a.cfg.Signer() == nil {
-		return nil
-	}
-
 	decisions, err := server.ReadDecisions(ctx, a.db)
 	if err != nil {
 		return err

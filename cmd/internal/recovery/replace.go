@@ -199,10 +199,8 @@ func (r *replacer) makePlan(ctx context.Context, db *tables.Store) error {
 	if r.checkpoint, err = newestSignedBy(ctx, db, origin, firstKeys); err != nil {
 		return err
 	}
-	if r.cfg.Signer() != nil {
-		if r.decisions, err = server.ReadDecisions(ctx, db); err != nil {
-			return err
-		}
+	if r.decisions, err = server.ReadDecisions(ctx, db); err != nil {
+		return err
 	}
 
 	hsms, err := r.cfg.HSMs()

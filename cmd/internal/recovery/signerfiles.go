@@ -27,7 +27,7 @@ import (
 // user has been able to write both. So the names come from the configuration, files are opened with that user's rights and never through a
 // link, and the state log of the node, which says whom the signer trusts, is not among them.
 
-// TakeOverJournals gives a signer that serves no CA yet the files that the server has written without a separate signer, and counts them.
+// TakeOverJournals gives a signer that serves no CA yet the tokens' files that the server's child has written, and counts them.
 func TakeOverJournals(cfg *config.Config) (copied int, err error) {
 	served, err := server.ServedLedger(cfg)
 	if err != nil {

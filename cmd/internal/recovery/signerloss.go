@@ -25,9 +25,6 @@ const signerRecords = 1 << 21
 // reach, so they also have what an intruder has put into a history of their own.
 func (r *session) addSignerLoss(ctx context.Context, loss *audit.Loss) error {
 	signer := r.cfg.Signer()
-	if signer == nil {
-		return nil
-	}
 	if served, err := server.ServedLedger(r.cfg); err != nil || served != hex.EncodeToString(loss.Ledger[:]) {
 		return err
 	}

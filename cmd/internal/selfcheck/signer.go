@@ -3,22 +3,16 @@ package selfcheck
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 
 	"chancery/audit"
-	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/follower"
 )
 
 // CompareWithSigner returns an error that wraps [audit.ErrOtherHistory] if the database lacks entries that this node's signer has read.
 // That reveals a rollback even if the server's own journals were rolled back too.
 func (n Node) CompareWithSigner(ctx context.Context) error {
-	if n.Config.HSM.Signer == "" {
-		return nil
-	}
-
 	// The position comes first, so that a running server cannot take the signer beyond the snapshot.
-	position, unread := follower.Read(protocol.SignerFolder(filepath.Dir(n.Config.WorkerFolder())))
+	position, unread := follower.Read(n.Config.SignerFolder())
 	if unread != nil {
 		return nil //nolint:nilerr // the signer has not started, or this user may not read its files
 	}

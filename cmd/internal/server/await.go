@@ -18,7 +18,7 @@ const (
 // awaitDatabase opens a CA for serving, and retries for as long as its database is unavailable: after a power cut it may come up later. Any
 // other error aborts the start.
 func (n *node) awaitDatabase(ctx context.Context, open func(context.Context) (*openCA, error)) (*openCA, error) {
-	n.serves = true
+	n.becomeServer()
 
 	var told time.Time
 	for {

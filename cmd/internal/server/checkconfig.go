@@ -90,8 +90,8 @@ func CheckMachine(cfg *config.Config) error {
 		return exit.Errorf(exit.Config, "config: %s", strings.Join(faults, "\n"))
 	}
 
-	// With a signer, SignerRisks has judged the separation, which only the server itself could try.
-	if cfg.HSM.Signer != "" || slices.ContainsFunc(cfg.HSM.Members, config.OfDev) {
+	// With a separate signer, SignerRisks has judged the separation, which only the server itself could try.
+	if !cfg.HasChildSigner() || slices.ContainsFunc(cfg.HSM.Members, config.OfDev) {
 		return nil
 	}
 	if err := cfg.BecomeServiceUser(); err != nil {

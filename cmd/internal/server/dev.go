@@ -24,6 +24,7 @@ import (
 	"chancery/api/rbac"
 	"chancery/audit"
 	"chancery/cmd/internal/config"
+	"chancery/dbstore/tables"
 	"chancery/feature"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/softhsm"
@@ -293,29 +294,47 @@ func (d *DevCA) open(ctx context.Context, n *node) (*openCA, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := d.tokens(ctx, n.cfg); err != nil {
+	if err := d.tokens(ctx, n.cfg.ForOperator()); err != nil {
 		return nil, err
 	}
 	if err := n.cfg.CheckSeparation(); err != nil {
 		return nil, err
 	}
 
-	opened, err := n.open(ctx, func(s *storage) (*openCA, error) {
-		whole, err := GenesisFinished(ctx, s.db)
-		if err != nil {
-			return nil, err
-		}
-		if whole {
-			return s.openCA(ctx)
-		}
-		return d.genesis(ctx, s, sha256.Sum256([]byte(token)))
-	})
+	if err := d.create(ctx, *n, sha256.Sum256([]byte(token))); err != nil {
+		return nil, err
+	}
+
+	opened, err := n.open(ctx, func(s *storage) (*openCA, error) { return s.openCA(ctx) })
 	if err != nil {
 		return nil, err
 	}
 
 	n.rootsFile = d.path("root.pem")
 	return opened, nil
+}
+
+// create does what chancery init does, unless the CA is finished. The signer offers the server no genesis, so this is an operator's work.
+func (d *DevCA) create(ctx context.Context, n node, tokenHash [32]byte) error {
+	db, err := tables.Open(ctx, n.cfg.Database, n.cfg.DatabaseWithout...)
+	if err != nil {
+		return err
+	}
+	finished, err := GenesisFinished(ctx, db)
+	if err := errors.Join(err, db.Close()); err != nil || finished {
+		return err
+	}
+
+	n.serves = false
+	n.cfg = n.cfg.ForOperator()
+	created, err := n.open(ctx, func(s *storage) (*openCA, error) { return d.genesis(ctx, s, tokenHash) })
+	if errors.Is(err, errGenesisWasOver) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return created.close()
 }
 
 // genesis generates the officers' keys and then creates the CA. Later starts do not need the keys: officers may remove them.
@@ -353,9 +372,8 @@ func (d *DevCA) tokens(ctx context.Context, cfg *config.Config) error {
 				"or, to begin a new CA, name another folder with --dir", cfg.Database, j.Base())
 	}
 
-	if cfg.HSM.Signer != "" {
-		return exit.Errorf(exit.Config, "config: hsm.signer: chancery dev creates a CA without a separate signer; remove the setting, "+
-			"and move the CA to the signer afterwards (docs/operating/development-mode.md)")
+	if !cfg.HasChildSigner() {
+		return exit.Errorf(exit.Config, "config: hsm.signer: chancery dev starts the signer of a new CA itself; remove the setting")
 	}
 
 	hsms, err := cfg.HSMs()

@@ -13,7 +13,7 @@ import (
 	"chancery/test/kit/tier"
 )
 
-func TestDevCreatesNoCABehindASigner(t *testing.T) {
+func TestDevCreatesNoCABehindASeparateSigner(t *testing.T) {
 	tier.Real(t)
 
 	overlay := filepath.Join(t.TempDir(), "overlay.yaml")
@@ -22,7 +22,7 @@ func TestDevCreatesNoCABehindASigner(t *testing.T) {
 
 	d := DevCA{Dir: t.TempDir(), HTTPS: ports.Addr(t), HTTP: ports.Addr(t), Overlay: overlay, Out: io.Discard}
 	err := d.Run(t.Context(), Options{})
-	expect.Error(t, "the first start", err, "creates a CA without a separate signer")
+	expect.Error(t, "the first start", err, "starts the signer of a new CA itself")
 	expect.Equal(t, "the exit code", exit.Code(err), exit.Config)
 
 	_, err = os.Stat(d.path("hsm"))

@@ -92,7 +92,7 @@ func (d *devShortcuts) backUpOrWarn(ctx context.Context) {
 }
 
 // backUp creates the backup HSM, designates it and gives it every key, as far as that is still to do. It leaves alone a CA with tokens of
-// the user's own, and a token that the officers have removed. Behind a signer it creates none, as it must not know a PIN.
+// the user's own, and a token that the officers have removed. With a separate signer it creates none, as it must not know a PIN.
 func (d *devShortcuts) backUp(ctx context.Context) error {
 	cfg, err := d.ca.reload()
 	if err != nil {
@@ -106,7 +106,7 @@ func (d *devShortcuts) backUp(ctx context.Context) error {
 	}
 
 	ours := func(m config.HSMConfig) bool { return m.Name == devBackupToken }
-	if len(cfg.HSM.Backups) == 0 && len(recipients) == 0 && cfg.HSM.Signer == "" {
+	if len(cfg.HSM.Backups) == 0 && len(recipients) == 0 && cfg.HasChildSigner() {
 		if err := d.createToken(ctx, cfg); err != nil {
 			return err
 		}

@@ -24,7 +24,7 @@ func (s *servingCA) newHealth() healthViews {
 		Node: s.cfg.NodeID, Started: s.started, Dev: s.dev, Features: checks,
 		Ledger: s.ledger, Sweeper: s.sweeper, HSM: s.hsm, Authority: s.authority, Publisher: s.crls, Policies: s.policies,
 		Copies: s.outbound.copies, Uploads: s.outbound.publish, Keyless: s.keyless, Endpoints: s.endpoints,
-		SigningLimits: s.signingLimits(), AdminToken: s.adminToken.State, RecoveryKeys: s.cfg.Backup.Keys,
+		SigningLimits: s.signingLimits(), AdminToken: s.adminToken.State, RecoveryKeys: s.cfg.Backup.Keys, SignerFolder: s.cfg.SignerFolder(),
 		Chains: &health.ChainSurvey{Revoker: s.revoker, Credentials: s.credentials, Inventory: s.authority.Inventory},
 		Rows:   s.db.CA(), Quotas: s.db.Uses(), Entries: s.db, Jobs: s.db.Jobs(), ServiceAccounts: s.serviceAccounts,
 		Disks: disksOf(s.cfg, s.on), BackupDir: s.cfg.ManifestDir(), UnwrittenBackup: &s.unwrittenBackup,
@@ -35,9 +35,6 @@ func (s *servingCA) newHealth() healthViews {
 			_, err := s.reload()
 			return err
 		},
-	}
-	if signer := s.cfg.Signer(); signer != nil {
-		parts.SignerFolder = signer.Folder
 	}
 	if !s.dev { // a development machine often has no time service
 		parts.Synchronized = synchronized
@@ -54,7 +51,7 @@ func disksOf(cfg *config.Config, on feature.Set) []health.Disk {
 	if path, ok := strings.CutPrefix(cfg.Database, "sqlite:"); ok {
 		out = append(out, health.Disk{Use: "database", Dir: filepath.Dir(path), Essential: true})
 	}
-	if cfg.Signer() != nil {
+	if !cfg.HasChildSigner() {
 		out = append(out, health.Disk{Use: "signer", Dir: cfg.WorkerFolder()})
 	}
 	if dir := cfg.HSM.BackupDir; dir != "" {

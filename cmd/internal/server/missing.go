@@ -34,9 +34,6 @@ var ErrIrrevocable = errors.New("only certificates can be revoked")
 
 // RevokeMissing revokes the certificates that this node's signer has signed, and that the audit log lacks. The server must be stopped.
 func RevokeMissing(ctx context.Context, cfg *config.Config, o Options) (all []MissingUse, err error) {
-	if cfg.Signer() == nil {
-		return nil, exit.Errorf(exit.Config, "this installation has no separate signer, so nothing compares key uses with the audit log")
-	}
 	n, err := newNode(cfg, o)
 	if err != nil {
 		return nil, err

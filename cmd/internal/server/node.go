@@ -54,6 +54,21 @@ func newNode(cfg *config.Config, o Options) (*node, error) {
 	}, nil
 }
 
+// becomeServer has the node answer clients, and reach the HSMs only through the signer's service.
+func (n *node) becomeServer() {
+	n.serves = true
+	n.cfg = n.cfg.ForServer()
+
+	load := n.reload
+	n.reload = func() (*config.Config, error) {
+		cfg, err := load()
+		if err != nil {
+			return nil, err
+		}
+		return cfg.ForServer(), nil
+	}
+}
+
 // open opens the storage, and has build make the CA on it. After an error nothing is left open.
 func (n *node) open(ctx context.Context, build func(*storage) (*openCA, error)) (*openCA, error) {
 	s, err := n.openStorage(ctx)

@@ -98,15 +98,11 @@ func absentFiles(cfg *config.Config) (fresh freshFiles) {
 	}
 
 	// Any process of a signer creates its accounts, so there an empty file shows nothing.
-	if signer := cfg.Signer(); signer != nil {
-		fresh.ofWorkers = append(fresh.ofWorkers, signer.Folder.Authority())
-		isPresent = func(path string) bool {
-			info, err := os.Lstat(path)
-			return err == nil && info.Size() > 0
-		}
+	hasContent := func(path string) bool {
+		info, err := os.Lstat(path)
+		return err == nil && info.Size() > 0
 	}
-
-	fresh.ofWorkers = slices.DeleteFunc(fresh.ofWorkers, isPresent)
+	fresh.ofWorkers = slices.DeleteFunc(append(fresh.ofWorkers, cfg.SignerFolder().Authority()), hasContent)
 	return fresh
 }
 

@@ -23,6 +23,9 @@ func Serve(ctx context.Context, file string, o Options) error {
 	if err != nil {
 		return err
 	}
+	if err := removeSuppliedSOPINs(cfg); err != nil {
+		return err
+	}
 	if err := errors.Join(cfg.CheckProduction(), cfg.Signing.CheckNoWorkloads()); err != nil {
 		return err
 	}

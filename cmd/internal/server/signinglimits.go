@@ -23,9 +23,8 @@ import (
 	"chancery/ops/successors"
 )
 
-// A signer signs nothing without signing limits, and they come to it in two ways. An audit log that begins behind a signer has its first
-// limits from the command that begins it: entry 0 names their digest, and a setting has their text. For any other audit log, the server
-// asks the officers.
+// Signing limits come to a signer in two ways. A new audit log has its first limits from the command that begins it: entry 0 names their
+// digest, and a setting has their text. If an earlier release has begun the audit log without limits, the server asks the officers.
 
 func (s *servingCA) signingLimits() requests.SigningLimits {
 	return requests.SigningLimits{HSM: s.hsm, Book: s.policies, Issuers: s.authority.Registry.Facts, Features: features.All(), Dev: s.dev}
@@ -35,12 +34,7 @@ func (s *servingCA) signingLimits() requests.SigningLimits {
 func firstSigningLimitsSetting(digest string) string { return "first-ceilings " + digest }
 
 // storeFirstSigningLimits stores the signing limits that a new audit log needs, and returns the acts by which its entry 0 must name them.
-// Without a separate signer there are none, as in earlier versions.
 func (s *storage) storeFirstSigningLimits(ctx context.Context, stock feature.Stock) (acts []string, err error) {
-	if s.cfg.Signer() == nil {
-		return nil, nil
-	}
-
 	stock.Dev = s.dev
 	first := signlimit.Entries{}.ChangeTo(features.All().Needs(stock))
 	if _, err := signlimit.NewSet(first); err != nil {
@@ -99,12 +93,7 @@ func (s *storage) firstSigningLimits(ctx context.Context) (signlimit.Entries, er
 // checkSignerAwaitsGenesis refuses a genesis behind a signer that has ever been given signing limits. These come last, so only the database
 // says that more is left to do than to record the end. That is done here, and nothing else is taken from the database or shown.
 func (s *storage) checkSignerAwaitsGenesis(ctx context.Context) error {
-	signer := s.cfg.Signer()
-	if signer == nil {
-		return nil
-	}
-
-	a, err := statelog.Read(signer.Folder.Authority())
+	a, err := statelog.Read(s.cfg.SignerFolder().Authority())
 	if err != nil {
 		return err
 	}
@@ -122,22 +111,21 @@ func (s *storage) checkSignerAwaitsGenesis(ctx context.Context) error {
 	if err := s.recordEndOfGenesis(ctx); err != nil {
 		return err
 	}
-	return exit.Errorf(exit.Config, "the signer already has its CA, and the services can be started. If that CA has served before, "+
-		"somebody has changed the database")
+	return exit.With(exit.Config, errGenesisWasOver)
 }
 
-// checkResumedSigner refuses to finish a genesis behind a signer if it began without one, and the reverse.
+var errGenesisWasOver = errors.New("the signer already has its CA, and the services can be started. If that CA has served before, " +
+	"somebody has changed the database")
+
+// checkResumedSigner refuses to finish a genesis without signing limits behind a separate signer, which would then sign nothing.
 func (s *storage) checkResumedSigner(ctx context.Context) error {
 	first, err := s.firstSigningLimits(ctx)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case first == nil && s.cfg.Signer() != nil:
-		return exit.Errorf(exit.Config, "the audit log was started without a separate signer; finish it without hsm.signer, "+
-			"and then move it to the signer")
-	case first != nil && s.cfg.Signer() == nil:
-		return exit.Errorf(exit.Config, "the audit log was started with a separate signer; "+
-			"continue with hsm.signer in the configuration file")
+	}
+	if first == nil && !s.cfg.HasChildSigner() {
+		return exit.Errorf(exit.Config, "an earlier release has started the audit log without signing limits; "+
+			"finish it with hsm.signer: child, and then separate the signer")
 	}
 	return nil
 }
@@ -147,9 +135,6 @@ func (s *storage) checkResumedSigner(ctx context.Context) error {
 func (s *storage) enforceFirstSigningLimits(ctx context.Context, officers quorum.UserList) error {
 	if err := s.noteSigningLimitsOffered(ctx); err != nil {
 		return err
-	}
-	if s.cfg.Signer() == nil {
-		return nil
 	}
 
 	decisions, err := ReadDecisions(ctx, s.db)
@@ -172,7 +157,7 @@ func (s *storage) noteSigningLimitsOffered(ctx context.Context) error {
 }
 
 // offerSigningLimits asks the officers for the signing limits that today's policies need: once after each upgrade, and at each start while
-// a signer or a list of names lacks them. While that is refused, as it is beside older nodes, it tries again.
+// there are none. While that is refused, as it is beside older nodes, it tries again.
 func (s *servingCA) offerSigningLimits(ctx context.Context) error {
 	if s.dev {
 		return nil
@@ -209,12 +194,7 @@ func (s *servingCA) askForSigningLimits(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	policies, err := s.policies.InForce(ctx)
-	if err != nil {
-		return err
-	}
-	boundsNames := len(ca.NameLimitsIn(policies).Permit) > 0
-	lacking := report.Digest == "" && (s.cfg.Signer() != nil || boundsNames)
+	lacking := report.Digest == ""
 	if offered && !lacking {
 		return nil
 	}

@@ -36,6 +36,7 @@ type storage struct {
 	decisions *audit.Decisions
 	ledger    *audit.Ledger
 	hsm       *hsmstore.Store
+	signer    *childSigner // nil unless this process has started one
 
 	checkpointSources []checkpointSource
 	backupWriter      *sets.Keeper // gets the last update when the storage is closed; nil unless this node has served
@@ -61,7 +62,8 @@ func (n *node) openStorage(ctx context.Context) (*storage, error) {
 	}
 
 	s := &storage{node: n}
-	for _, step := range []func(context.Context) error{s.openLedger, s.checkForRollback, s.admitLedger, s.openCluster, s.reconcile} {
+	steps := []func(context.Context) error{s.openLedger, s.checkForRollback, s.admitLedger, s.startChildSigner, s.openCluster, s.reconcile}
+	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			s.close() // the first error is the one that says what to do
 			return nil, err
@@ -358,6 +360,9 @@ func (s *storage) closeAfter(last func()) error {
 	last()
 	if s.hsm != nil {
 		errs = append(errs, s.hsm.Close())
+	}
+	if s.signer != nil {
+		s.signer.stop()
 	}
 
 	if s.stopLedger != nil {

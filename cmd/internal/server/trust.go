@@ -30,6 +30,7 @@ import (
 // of the tokens, and earlier recoveries and retirements.
 type Decisions struct {
 	trust            hsmstore.Trust
+	chain            protocol.UserListChain
 	hasSigningLimits bool
 }
 
@@ -58,9 +59,10 @@ func ReadDecisions(ctx context.Context, db *tables.Store) (Decisions, error) {
 	if err != nil {
 		return Decisions{}, err
 	}
+	chain := protocol.NewUserListChain(t.Ledger, first, changes)
 
 	// An empty state log also checks that each change was approved in this audit log, and not in another log of the same officers.
-	if _, err := new(statelog.Account).NewUserLists(protocol.NewUserListChain(t.Ledger, first, changes)); err != nil {
+	if _, err := new(statelog.Account).NewUserLists(chain); err != nil {
 		return Decisions{}, fmt.Errorf("%w: %w", audit.ErrTampered, err)
 	}
 
@@ -79,7 +81,7 @@ func ReadDecisions(ctx context.Context, db *tables.Store) (Decisions, error) {
 	}
 
 	hasSigningLimits := t.Start.FirstSigningLimits != nil || slices.ContainsFunc(resolutions, setsSigningLimits)
-	return Decisions{trust: t, hasSigningLimits: hasSigningLimits}, nil
+	return Decisions{trust: t, chain: chain, hasSigningLimits: hasSigningLimits}, nil
 }
 
 // readStart returns the point from which a signer follows the audit log of a database, and what the roots have revoked.
@@ -155,10 +157,10 @@ func (d Decisions) Ledger() string { return hex.EncodeToString(d.trust.Ledger[:]
 func (d Decisions) Officers() quorum.UserList { return d.trust.UserLists.Current() }
 
 // Found makes the signer serve this audit log, and verify the decisions that it does not know. ledger and officers are what people have
-// confirmed without the server. It does nothing in an installation without a separate signer.
+// confirmed without the server. The server's child needs no confirmation, so for it ledger may be "".
 func (d Decisions) Found(ctx context.Context, cfg *config.Config, ledger string, officers [32]byte) error {
-	if cfg.Signer() == nil {
-		return nil
+	if ledger == "" && cfg.HasChildSigner() {
+		return d.Deliver(ctx, cfg)
 	}
 	if d.Ledger() != ledger || d.Officers().Digest() != officers {
 		return exit.Errorf(exit.Verify, "the database holds another audit log or other officers than those that the signer is to trust")
@@ -171,12 +173,15 @@ func (d Decisions) Found(ctx context.Context, cfg *config.Config, ledger string,
 	return hsmstore.FoundSigner(ctx, cfg.Signer(), d.trust)
 }
 
-// Deliver brings a signer that serves this audit log up to date, and leaves any other as it is. It comes before an operator's ceremony:
-// that would teach the signer the newest user list, after which the decisions of earlier user lists no longer count.
+// Deliver brings a signer that serves this audit log up to date. A new child signer takes it over, and any other stays as it is. It comes
+// before an operator's ceremony: that would teach the signer the newest user list, after which earlier decisions no longer count.
 func (d Decisions) Deliver(ctx context.Context, cfg *config.Config) error {
 	served, err := ServedLedger(cfg)
 	if err != nil {
 		return err
+	}
+	if served == "" && cfg.HasChildSigner() {
+		return d.takeOver(ctx, cfg)
 	}
 	if served != d.Ledger() {
 		return nil
@@ -184,14 +189,9 @@ func (d Decisions) Deliver(ctx context.Context, cfg *config.Config) error {
 	return hsmstore.FoundSigner(ctx, cfg.Signer(), d.trust)
 }
 
-// ServedLedger returns the ID of the audit log that the signer serves, in hex. It is "" if there is no signer, or if that serves none.
+// ServedLedger returns the ID of the audit log that the signer serves, in hex. It is "" if it serves none.
 func ServedLedger(cfg *config.Config) (string, error) {
-	signer := cfg.Signer()
-	if signer == nil {
-		return "", nil
-	}
-
-	a, err := statelog.Read(signer.Folder.Authority())
+	a, err := statelog.Read(cfg.SignerFolder().Authority())
 	if err != nil {
 		return "", err
 	}
@@ -217,8 +217,12 @@ func errServesAnother(cfg *config.Config, served string) error {
 
 // admitLedger keeps an operator's command from teaching the signer an audit log that nobody has named. It runs before any worker starts.
 func (s *storage) admitLedger(ctx context.Context) error {
+	if s.cfg.HasChildSigner() {
+		return s.admitLedgerToChild(ctx)
+	}
+
 	signer := s.cfg.Signer()
-	if signer == nil || signer.IsRemote() {
+	if signer.IsRemote() {
 		return nil
 	}
 

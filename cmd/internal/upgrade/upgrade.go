@@ -145,7 +145,7 @@ func (c *check) from030() {
 	add(&c.After, c.Purposes[audit.PurposeSSHHost], "Upgrade the client on SSH hosts")
 	add(&c.After, c.signsFiles(), "Date the compromise of revoked signing certificates with chancery cert revoke --since, "+
 		"so that earlier signatures stay valid")
-	add(&c.After, c.cfg.HSM.Signer == "", "Move to the signer; see docs/operating/upgrade.md#move-to-the-signer")
+	add(&c.After, c.cfg.HasChildSigner(), "Separate the signer; see docs/operating/upgrade.md#separate-the-signer")
 }
 
 func (c *check) from040() {

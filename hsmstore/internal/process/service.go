@@ -30,7 +30,7 @@ func AskService(signer *hsmconfig.Signer, op byte, q protocol.ServiceRequest, re
 
 // callService is [AskService], but leaves the connection open.
 func callService(signer *hsmconfig.Signer, op byte, q protocol.ServiceRequest, reply any) (*serviceCall, error) {
-	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: signer.Socket, Net: "unix"})
+	conn, err := protocol.Dial(signer.Socket)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", protocol.ErrSigner, err)
 	}

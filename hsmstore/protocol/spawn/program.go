@@ -50,6 +50,12 @@ func openIfSameBuild(path string) *os.File {
 	return file
 }
 
+// ChildSigner returns the command that runs the signer's service for a server without a separate signer. The service writes a byte to its
+// standard output when it listens, and stops at the end of its standard input.
+func ChildSigner(configFiles ...string) *exec.Cmd {
+	return command(program(), append([]string{protocol.SignerCommand}, configFiles...)...)
+}
+
 // firstExtraFile is the descriptor of the first of a command's ExtraFiles.
 const firstExtraFile = 3
 

@@ -1,5 +1,5 @@
-// Package spawn starts the processes that hold a PIN. The signer's service does that for the server. Without a separate signer the server
-// does it itself, and so does an operator's command. Begin with [Start].
+// Package spawn starts the processes that hold a PIN. The signer's service does that for the server, and an operator's command
+// does it itself. Begin with [Start].
 package spawn
 
 import (
@@ -28,7 +28,7 @@ type Order struct {
 	HSM     hsmconfig.HSM
 	PINs    protocol.PINs
 	Keeper  *Child          // lends the user PIN of an offline HSM; may be nil
-	Guard   *protocol.Guard // nil unless the process is for the server of an installation with a signer
+	Guard   *protocol.Guard // nil unless the process is for the server
 	Stderr  io.Writer
 }
 

@@ -149,3 +149,26 @@ func TestForgedResolutionsAreRefused(t *testing.T) {
 	}
 	expect.Equal(t, "whether the key is adopted", n.hasAdopted("forged"), false)
 }
+
+func TestAChildSignerHasNoSigningLimitsOnlyUntilItsFirst(t *testing.T) {
+	n := node{t, protocol.ChildFolder(t.TempDir())}
+	inForce := func() *signlimit.Set {
+		c := SigningLimitsOf(n.folder)
+		defer c.Close()
+		set, _, err := c.Current()
+		check(t, err)
+		return set
+	}
+	expect.Equal(t, "whether there are no limits at first", inForce() == nil, true)
+
+	first := officertest.New(t)
+	allowance := signlimit.Allowance{Keys: []string{"orders"}, PerHour: 10, Use: signlimit.Encryption}
+	d := protocol.Delivery{UserListChain: protocol.NewUserListChain(first.Ledger, first.UserList.Digest(), nil)}
+	d.FirstSigningLimits = signlimit.Entries{"encryption orders": {Version: 1, Allowances: []signlimit.Allowance{allowance}}}
+	d.Genesis = []string{quorum.FirstSigningLimitsAct(d.FirstSigningLimits.Digest())}
+	check(t, n.found(d))
+	expect.Equal(t, "the limits", inForce().Entries(), d.FirstSigningLimits)
+
+	check(t, os.Remove(filepath.Join(n.folder.Journals(), signingLimitsFile)))
+	expect.Equal(t, "whether nothing is allowed after their loss", inForce() == signlimit.Nothing, true)
+}

@@ -78,6 +78,9 @@ func (a *Account) changeSigningLimits(change signlimit.Entries) error {
 // SigningLimits follows the signing limits of a signer. It is safe for concurrent use.
 type SigningLimits struct {
 	path string
+	// optional is set at the server's child until it gets its first signing limits. A CA from a release without limits must keep serving
+	// until its officers have approved some.
+	optional bool
 
 	mu sync.Mutex
 	// The file that was read stays open. So no later file can get its inode, and pass for it.
@@ -88,16 +91,25 @@ type SigningLimits struct {
 
 // SigningLimitsOf returns the signing limits in a signer's folder.
 func SigningLimitsOf(folder protocol.SignerFolder) *SigningLimits {
-	return &SigningLimits{path: filepath.Join(folder.Journals(), signingLimitsFile)}
+	c := &SigningLimits{path: filepath.Join(folder.Journals(), signingLimitsFile)}
+	if folder.IsChild() {
+		a, err := Read(folder.Authority())
+		c.optional = err == nil && !a.HasSigningLimits
+	}
+	return c
 }
 
-// Current returns the signing limits that are in force at this moment, and since when. Until there are any, nothing is allowed.
+// Current returns the signing limits that are in force at this moment, and since when. Until there are any, a separate signer allows
+// nothing, and the server's child has the nil set.
 func (c *SigningLimits) Current() (set *signlimit.Set, since time.Time, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
 	info, err := os.Stat(c.path)
 	if errors.Is(err, fs.ErrNotExist) && c.set == nil {
+		if c.optional {
+			return nil, since, nil
+		}
 		return signlimit.Nothing, since, nil
 	}
 	if err == nil && !os.SameFile(info, c.info) {

@@ -88,7 +88,7 @@ func (s *service) orderFor(q protocol.ServiceRequest) (order spawn.Order, keeper
 	if err != nil {
 		return order, nil, err
 	}
-	if err := checkModule(m.Module); err != nil {
+	if err := s.checkModule(m.Module); err != nil {
 		return order, nil, protocol.Faultf(protocol.ExitModule, "%w", err)
 	}
 
@@ -175,7 +175,11 @@ func (r *running) supervise(ctx context.Context, conn *net.UnixConn, keeper *run
 }
 
 // checkModule refuses a module that another user could replace. Errors wrap [protocol.ErrModule].
-func checkModule(path string) error {
+func (s *service) checkModule(path string) error {
+	if s.folder.IsChild() {
+		return protocol.CheckModule(path)
+	}
+
 	err := protocol.CheckProtected(path)
 	if err == nil {
 		return nil

@@ -7,7 +7,7 @@
 // socket is treated alike, and its mode gives that right to the signer's group.
 //
 // Begin with [Serve]. launch.go starts and supervises the processes, follow.go follows the audit log, and settings.go reads the
-// configuration file.
+// configuration file. sopins.go removes supplied SO PINs. child.go runs the service as the server's child, where it stops no intruder.
 package service
 
 import (
@@ -83,8 +83,12 @@ func Serve(ctx context.Context, settings *Settings, log *slog.Logger, ready func
 	if err != nil {
 		return err
 	}
-	defer listener.Close()
-	defer context.AfterFunc(ctx, func() { listener.Close() })()
+	stopListening := sync.OnceFunc(func() {
+		_ = os.Remove(settings.Socket) // the next start replaces a socket that stays
+		listener.Close()
+	})
+	defer stopListening()
+	defer context.AfterFunc(ctx, stopListening)()
 
 	log.Info("the signer is ready", "socket", settings.Socket, "version", protocol.Build)
 	ready()
@@ -93,7 +97,7 @@ func Serve(ctx context.Context, settings *Settings, log *slog.Logger, ready func
 
 // listen replaces the socket that a crash has left, but not the socket of a running signer.
 func listen(path string) (*net.UnixListener, error) {
-	if conn, err := net.DialTimeout("unix", path, requestTimeout); err == nil {
+	if conn, err := protocol.Dial(path); err == nil {
 		conn.Close()
 		return nil, fmt.Errorf("another signer is running at %s", path)
 	}
@@ -101,10 +105,12 @@ func listen(path string) (*net.UnixListener, error) {
 		_ = os.Remove(path) // if it stays, listening fails and says why
 	}
 
-	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
+	listener, err := protocol.AtSocket(path, func(at *net.UnixAddr) (*net.UnixListener, error) { return net.ListenUnix("unix", at) })
 	if err != nil {
 		return nil, fmt.Errorf("hsm.signer: %w; its folder must be the signer's, as /run/chancery-hsm is with the packaged unit", err)
 	}
+	listener.SetUnlinkOnClose(false) // its address may lead through a descriptor that is closed by now
+
 	if err := os.Chmod(path, 0o660); err != nil {
 		listener.Close()
 		return nil, fmt.Errorf("hsm.signer: %w", err)
@@ -119,6 +125,7 @@ func (s *service) acceptAll(ctx context.Context, listener *net.UnixListener) err
 	defer cancel()
 
 	handlers.Go(func() { s.watchUses(ctx) })
+	handlers.Go(func() { s.watchSOPINs(ctx) })
 
 	places := make(chan struct{}, maxConnections)
 	for {
@@ -268,17 +275,26 @@ func (s *service) dropPart(q protocol.ServiceRequest) (dropped bool, err error) 
 // current returns the configuration as the file has them now, so that a new HSM or an SO PIN needs no restart. While the file has a
 // mistake, the last good configuration remains.
 func (s *service) current() *Settings {
+	settings, err := s.reload()
+	if err != nil {
+		s.log.Warn("the changed configuration is not applied", "err", err)
+	}
+	return settings
+}
+
+// reload is [service.current], but returns the mistake together with the last good configuration.
+func (s *service) reload() (*Settings, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	now, err := Load(s.settings.file)
-	switch {
-	case err != nil:
-		s.log.Warn("the changed configuration is not applied", "err", err)
-	case now.Folder != s.folder:
-		s.log.Warn("the changed configuration is not applied: changing hsm.signer_folder needs a restart")
-	default:
-		s.settings = now
+	now, err := Load(s.settings.files...)
+	if err != nil {
+		return s.settings, err
 	}
-	return s.settings
+	if now.Folder != s.folder {
+		return s.settings, errors.New("moving the signer's folder needs a restart")
+	}
+
+	s.settings = now
+	return now, nil
 }

@@ -294,6 +294,6 @@ func TestPartIsDroppedOnlyAfterAMonth(t *testing.T) {
 func TestLastGoodConfigurationRemains(t *testing.T) {
 	s := following(t)
 	good := s.current()
-	check(t, os.WriteFile(good.file, []byte("{"), 0o600))
+	check(t, os.WriteFile(good.files[0], []byte("{"), 0o600))
 	expect.Equal(t, "whether the configuration is the same", s.current() == good, true)
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -21,7 +20,7 @@ type Settings struct {
 	Socket string
 	Folder protocol.SignerFolder
 
-	file         string
+	files        []string // later ones override earlier ones
 	listed       listedSettings
 	exportCAKeys bool
 	keepParts    time.Duration // how long the closed parts of a journal stay
@@ -36,35 +35,25 @@ type listedSettings struct {
 		Backups      []hsmconfig.Settings `yaml:"backups"`
 		ExportCAKeys bool                 `yaml:"export_ca_keys"`
 	} `yaml:"hsm"`
+	Ledger struct {
+		Journal string `yaml:"journal"`
+	} `yaml:"ledger"`
 	Archive struct {
 		After string `yaml:"after"`
 	} `yaml:"archive"`
 }
 
-// Load reads the configuration file, and refuses a file that another user could have written.
-func Load(file string) (*Settings, error) {
-	if err := protocol.CheckProtected(file); err != nil {
+// Load reads the configuration file and its overlays. For a separate signer, it refuses a file that another user could have written.
+func Load(files ...string) (*Settings, error) {
+	s := &Settings{files: files}
+	if err := yamlfile.DecodePartOfFiles(files, &s.listed); err != nil {
 		return nil, err
-	}
-	text, err := os.ReadFile(file)
-	if err != nil {
-		return nil, err
-	}
-
-	s := &Settings{file: file}
-	if err := yamlfile.DecodePart(text, &s.listed); err != nil {
-		return nil, fmt.Errorf("%s: %w", file, err)
 	}
 
 	hsm := s.listed.HSM
-	s.Socket = hsm.Signer
-	s.Folder = cmp.Or(protocol.SignerFolder(hsm.SignerFolder), hsmconfig.DefaultSignerFolder)
 	s.exportCAKeys = hsm.ExportCAKeys
-	if s.Socket == "" {
-		return nil, fmt.Errorf("%s has no hsm.signer, so this installation runs without a separate signer", file)
-	}
-	if !filepath.IsAbs(s.Socket) || !filepath.IsAbs(string(s.Folder)) {
-		return nil, errors.New("hsm.signer and hsm.signer_folder must begin with /")
+	if err := s.locate(); err != nil {
+		return nil, err
 	}
 
 	after, err := period.Parse(cmp.Or(s.listed.Archive.After, "0s"))
@@ -75,8 +64,42 @@ func Load(file string) (*Settings, error) {
 	return s, nil
 }
 
-// Check refuses settings with which the service should not start. Call it as the signer's user.
+// locate sets the socket and the folder.
+func (s *Settings) locate() error {
+	hsm := s.listed.HSM
+	if hsmconfig.IsChild(hsm.Signer) {
+		s.Folder = protocol.ChildFolder(filepath.Dir(cmp.Or(s.listed.Ledger.Journal, hsmconfig.DefaultJournal)))
+		s.Socket = s.Folder.ChildSocket()
+		return nil
+	}
+
+	for _, file := range s.files {
+		if err := protocol.CheckProtected(file); err != nil {
+			return err
+		}
+	}
+
+	s.Socket = hsm.Signer
+	s.Folder = cmp.Or(protocol.SignerFolder(hsm.SignerFolder), hsmconfig.DefaultSignerFolder)
+	if !filepath.IsAbs(s.Socket) || !filepath.IsAbs(string(s.Folder)) {
+		return errors.New("hsm.signer and hsm.signer_folder must begin with /")
+	}
+	return nil
+}
+
+// credentials returns the folder of the PINs that are given as credential:NAME.
+func (s *Settings) credentials() hsmconfig.Credentials {
+	if s.Folder.IsChild() {
+		return hsmconfig.ServerCredentials
+	}
+	return hsmconfig.SignerCredentials
+}
+
+// Check refuses settings with which a separate service should not start. Call it as the signer's user.
 func (s *Settings) Check() error {
+	if s.Folder.IsChild() {
+		return fmt.Errorf("hsm.signer in %s names no socket, so the server starts the signer itself", s.files[0])
+	}
 	if err := protocol.CheckProtected(string(s.Folder)); err != nil {
 		return fmt.Errorf("hsm.signer_folder: %w", err)
 	}
@@ -104,19 +127,19 @@ func (s *Settings) token(name string, backup bool) (hsmconfig.HSM, error) {
 
 	at := slices.IndexFunc(list, func(token hsmconfig.Settings) bool { return token.Name == name })
 	if at < 0 {
-		return hsmconfig.HSM{}, unavailable("its configuration file, %s, has no HSM %.64q", s.file, name)
+		return hsmconfig.HSM{}, unavailable("its configuration file, %s, has no HSM %.64q", s.files[0], name)
 	}
 	return s.typed(list[at], backup)
 }
 
 func (s *Settings) typed(token hsmconfig.Settings, backup bool) (hsmconfig.HSM, error) {
-	if token.Profile != "" {
+	if token.Profile != "" && !s.Folder.IsChild() {
 		if err := protocol.CheckProtected(token.Profile); err != nil {
 			return hsmconfig.HSM{}, fmt.Errorf("HSM %s: profile: %w", token.Name, err)
 		}
 	}
 
-	m, err := token.HSM(hsmconfig.SignerCredentials)
+	m, err := token.HSM(s.credentials())
 	if err != nil {
 		return m, fmt.Errorf("HSM %s: %w", token.Name, err)
 	}

@@ -60,9 +60,25 @@ func TestTokensComeFromTheSettings(t *testing.T) {
 	}
 }
 
-func TestSettingsOfOneUserStartNoSigner(t *testing.T) {
-	_, err := load(t, strings.Replace(someSettings, "  signer: /run/signer/socket\n", "", 1))
-	expect.Error(t, "Load", err, "has no hsm.signer")
+func TestSettingsOfAChildStartNoSeparateSigner(t *testing.T) {
+	for _, line := range []string{"", "  signer: child\n"} {
+		s, err := load(t, strings.Replace(someSettings, "  signer: /run/signer/socket\n", line, 1))
+		check(t, err)
+		expect.Equal(t, "the socket", s.Socket, "/var/lib/chancery-journal/signer.socket")
+		expect.Error(t, "Check", s.Check(), "the server starts the signer itself")
+	}
+}
+
+func TestAnOverlayReplacesTheHSMs(t *testing.T) {
+	base := filepath.Join(t.TempDir(), "base.yaml")
+	overlay := filepath.Join(t.TempDir(), "overlay.yaml")
+	check(t, os.WriteFile(base, []byte("hsm: {export_ca_keys: true, members: [{name: alpha}, {name: beta}]}"), 0o600))
+	check(t, os.WriteFile(overlay, []byte("hsm: {members: [{name: gamma}]}"), 0o600))
+
+	s, err := Load(base, overlay)
+	check(t, err)
+	expect.Equal(t, "the number of HSMs", len(s.listed.HSM.Members), 1)
+	expect.Equal(t, "export_ca_keys", s.exportCAKeys, true)
 }
 
 // Whatever the file says, a token's files are in the signer's folder.
@@ -112,10 +128,10 @@ func TestConfigurationMustBeAProtectedFile(t *testing.T) {
 	s, err := load(t, someSettings)
 	check(t, err)
 
-	_, err = Load(filepath.Dir(s.file))
+	_, err = Load(filepath.Dir(s.files[0]))
 	expect.Error(t, "Load of a folder", err, "is a directory")
 
-	check(t, os.Chmod(s.file, 0o666))
-	_, err = Load(s.file)
+	check(t, os.Chmod(s.files[0], 0o666))
+	_, err = Load(s.files[0])
 	expect.Error(t, "Load of a file that anyone can write", err, "can be written by others")
 }

@@ -133,6 +133,16 @@ func (s *Site) Decided(args ...string) (result map[string]any) {
 	return s.Approve(s.Asked(args...))
 }
 
+// IssueApproved gets a certificate from a profile that needs approval, and writes it with its chain to OUT.pem.
+func (s *Site) IssueApproved(csrFile, profile, out string) {
+	s.T.Helper()
+
+	issue := []string{"cert", "issue", "--csr", csrFile, "--profile", profile, "--out", out}
+	id := s.Asked(issue...)
+	s.Approve(id)
+	s.Command(0, append(issue, "--request", id)...)
+}
+
 func (s *Site) Approve(id string) map[string]any {
 	s.T.Helper()
 

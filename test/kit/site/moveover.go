@@ -30,7 +30,7 @@ func CanHaveSigner(t testing.TB) bool {
 	return true
 }
 
-// ApproveSigningLimits has the officers of a running CA approve the signing limits that its policies need.
+// ApproveSigningLimits has the officers of a running CA from an earlier release approve the signing limits that its policies need.
 func (s *Site) ApproveSigningLimits() {
 	s.T.Helper()
 
@@ -45,7 +45,7 @@ func (s *Site) ApproveSigningLimits() {
 // MoveBehindSigner takes a stopped node through the steps of docs/operating/upgrade.md, and starts its signer. From then on the server
 // runs as [ServerUser]. The test fails at its end if the signer has refused anything.
 //
-// Ask [CanHaveSigner] first. The CA must have had [Site.ApproveSigningLimits], and its tokens must be SoftHSM's.
+// Ask [CanHaveSigner] first. The CA must have signing limits, and its tokens must be SoftHSM's.
 func (s *Site) MoveBehindSigner() {
 	s.T.Helper()
 

@@ -153,20 +153,34 @@ func (s *Site) Memory(b testing.TB, figure string) int {
 	return kB << 10
 }
 
-// Workers returns the pids of the HSM workers: the children of the signer, or else of the server. They are listed by the thread that
-// started them (proc(5)).
+// Workers returns the pids of the HSM workers, which are the signer's children.
 func (s *Site) Workers() (pids []int) {
 	s.T.Helper()
 
-	parent := s.Cmd
-	if s.Signer != nil {
-		parent = s.Signer.Cmd
+	for _, signer := range s.SignerPIDs() {
+		pids = append(pids, s.childrenOf(signer)...)
 	}
-	if parent == nil {
-		return nil
-	}
+	return pids
+}
 
-	tasks, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", parent.Process.Pid))
+// SignerPIDs returns the pid of the signer's service, if that runs.
+func (s *Site) SignerPIDs() []int {
+	s.T.Helper()
+
+	switch {
+	case s.Signer != nil && s.Signer.Cmd != nil:
+		return []int{s.Signer.Cmd.Process.Pid}
+	case s.Signer == nil && s.Cmd != nil:
+		return s.childrenOf(s.Cmd.Process.Pid)
+	}
+	return nil
+}
+
+// childrenOf reads the children of each thread of a process (proc(5)).
+func (s *Site) childrenOf(parent int) (pids []int) {
+	s.T.Helper()
+
+	tasks, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", parent))
 	if err != nil {
 		s.T.Fatal(err)
 	}

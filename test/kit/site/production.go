@@ -52,16 +52,22 @@ func (p *Production) Write(name, text string) string {
 
 const allFeatures = "acme, signing, encryption, devices, ssh, vault"
 
-// ConfigureHSMs writes the configuration with these entries of hsm.members.
+// ConfigureHSMs writes the configuration with these entries of hsm.members, which further lines of hsm may follow. Unless those name a
+// signer, the server starts its own.
 func (p *Production) ConfigureHSMs(members string) {
+	signer := "  signer: child\n"
+	if strings.Contains(members, "  signer: ") {
+		signer = ""
+	}
+
 	_, port, _ := net.SplitHostPort(p.HTTPS)
 	_, hport, _ := net.SplitHostPort(p.HTTP)
 	text := fmt.Sprintf(
 		"listen:\n  https: %s\n  http: %s\npublic_url: https://localhost:%s\npublic_http_url: http://localhost:%s\nnode_id: ca-1\n"+
-			"database: %s\nledger:\n  journal: %s\n  anchors: [file:%s]\nhsm:\n  members:\n%sacme:\n  validation:\n    http_port: %d\n"+
+			"database: %s\nledger:\n  journal: %s\n  anchors: [file:%s]\nhsm:\n%s  members:\n%sacme:\n  validation:\n    http_port: %d\n"+
 			"    allow_networks: [127.0.0.0/8]\n",
 		p.HTTPS, p.HTTP, port, hport, p.Database, filepath.Join(p.Dir, "journal", "intents"),
-		filepath.Join(p.Dir, "journal", "checkpoints"), members, p.Challenge)
+		filepath.Join(p.Dir, "journal", "checkpoints"), signer, members, p.Challenge)
 	if p.Resolver != "" {
 		text += "    resolvers: ['" + p.Resolver + "']\n"
 	}

@@ -40,7 +40,7 @@ type Site struct {
 	Banner   string
 	Log      *program.Output
 	Exited   chan error
-	Signer   *SignerService // nil: there is one user
+	Signer   *SignerService // nil: the signer is the server's child
 
 	inProduction bool   // the server is chancery serve
 	soPINs       string // the folder to which [Site.SOPINFolder] leads

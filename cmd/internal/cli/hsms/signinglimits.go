@@ -78,7 +78,7 @@ func signingLimitsProposeCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "propose", Short: "Ask the officers for the signing limits that today's policies need", Args: command.NoArgs,
 		Example: "  chancery hsm ceilings propose --wait",
-		Long: "A CA without a separate signer needs this before it moves to one. Later requests raise and lower the signing limits as\n" +
+		Long: "A CA from an earlier release may have no signing limits yet. Later requests raise and lower the signing limits as\n" +
 			"they change policies, keys and CAs, so you need this command again only if chancery hsm ceilings show says so, as after\n" +
 			"a recovery.",
 		RunE: func(c *cobra.Command, _ []string) error { return g.Run(c, admin.SetSigningLimits, admin.Why{}) },

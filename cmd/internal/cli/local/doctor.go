@@ -8,7 +8,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -103,7 +102,7 @@ func (d *doctorFlags) run(c *cobra.Command) error {
 	}
 
 	out := diagnoses{OK: true}
-	if cfg.HSM.Signer != "" {
+	if !cfg.HasChildSigner() {
 		out.add(signerStep(cfg))
 	}
 
@@ -217,7 +216,7 @@ func signerStep(cfg *config.Config) protocol.Step {
 func alarmStep(cfg *config.Config) protocol.Step {
 	step := protocol.Step{Name: stepSigner, Next: "sudo chancery-hsm status"}
 
-	refused, err := refusals.Read(protocol.SignerFolder(filepath.Dir(cfg.WorkerFolder())))
+	refused, err := refusals.Read(cfg.SignerFolder())
 	switch {
 	case err != nil:
 		step.Detail = err.Error()

@@ -51,7 +51,7 @@ func (in *initCA) found(c *cobra.Command) error {
 	if f.SplitSOPINs, err = in.takeSOPINs(cfg); err != nil {
 		return err
 	}
-	if err := cmp.Or(checkFirstHSMs(cfg), in.checkBackupTokens(cfg)); err != nil {
+	if err := cmp.Or(cfg.CheckSignerChosen(), checkFirstHSMs(cfg), in.checkBackupTokens(cfg)); err != nil {
 		return err
 	}
 

@@ -122,7 +122,7 @@ func (r initResult) summary() string {
 // report prints what the operator must keep of a CA that was created from a configuration file.
 func (in *initCA) report(cfg *config.Config, r initResult) {
 	start := "start the services chancery-hsm and chancery."
-	if cfg.HSM.Signer == "" {
+	if cfg.HasChildSigner() {
 		start = "run: chancery serve --config " + plaintext.ShellQuote(in.file)
 	}
 

@@ -35,7 +35,7 @@ func hsmPrepareCommand() *cobra.Command {
 		Example: "  chancery hsm prepare",
 		Long: "Run this as root on a new machine, once the package, the configuration file, the user PINs and the tokens are there.\n" +
 			"It puts the PINs where the signer expects them, sets their owner and mode, and gives the signer SoftHSM's tokens and\n" +
-			"group. Without hsm.signer, the server gets them instead. It is safe to repeat. It ends with what is left for you to do.",
+			"group. With hsm.signer: child, the server gets them. It is safe to repeat. It ends with what is left for you to do.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := checkRoot(); err != nil {
@@ -81,7 +81,7 @@ type preparation struct {
 // prepareMachine runs as root. A PIN or token that is missing is only reported, because a recovery may have to do without its HSM.
 func prepareMachine(ctx context.Context, out io.Writer, cfg *config.Config) error {
 	p := preparation{out: out, user: serverUser, pins: hsmconfig.ServerCredentials}
-	if cfg.HSM.Signer != "" {
+	if !cfg.HasChildSigner() {
 		p = preparation{out: out, user: signerUser, pins: hsmconfig.SignerCredentials}
 	}
 

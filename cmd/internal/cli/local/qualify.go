@@ -94,7 +94,7 @@ func (q *qualify) fromConfig() error {
 
 	cfg.LeaveSignerAlone()
 	become := cfg.BecomeServiceUser
-	if cfg.Signer() != nil {
+	if !cfg.HasChildSigner() {
 		become = cfg.BorrowSignerUser
 	}
 	if err := become(config.UserPIN, config.SOPIN); err != nil {

@@ -21,7 +21,7 @@ func hsmRetryPINCommand() *cobra.Command {
 		Example: "  chancery hsm retry-pin alpha",
 		Long: "A server remembers that an HSM rejected its PIN, and does not log in again however often it is started.\n" +
 			"Correct the PIN, run this on each affected server, and start it. The command does not contact the HSM.\n" +
-			"For a server that is still running, use chancery hsm admit. A signer also remembers SO PINs and the PINs of\n" +
+			"For a server that is still running, use chancery hsm admit. The signer also remembers SO PINs and the PINs of\n" +
 			"backup HSMs, and forgets a rejection only when root runs this command.",
 		RunE: func(c *cobra.Command, args []string) error {
 			name, err := command.OneName(c, args)
@@ -50,13 +50,13 @@ func hsmRetryPINCommand() *cobra.Command {
 	return command.NeedsNone(c, "removes a file of this machine")
 }
 
-// journalsNamed returns the journals beside which the logins to a token are recorded. Only a signer records the logins to backup HSMs.
+// journalsNamed returns the journals beside which the logins to a token are recorded.
 func journalsNamed(cfg *config.Config, name string) (journals []string) {
 	isNamed := func(m config.HSMConfig) bool { return m.Name == name }
 	if slices.ContainsFunc(cfg.HSM.Members, isNamed) {
 		journals = append(journals, cfg.WorkerJournal(name))
 	}
-	if cfg.Signer() != nil && slices.ContainsFunc(cfg.HSM.Backups, isNamed) {
+	if slices.ContainsFunc(cfg.HSM.Backups, isNamed) {
 		journals = append(journals, cfg.BackupJournal(name))
 	}
 	return journals
@@ -76,10 +76,7 @@ func retryPIN(out io.Writer, signer *hsmconfig.Signer, name string, journals []s
 		}
 	}
 
-	if signer != nil {
-		return plaintext.Printf(out, "The signer tries each PIN of %s once more. If the HSM is fenced: chancery hsm admit %[1]s\n", name)
-	}
-	return plaintext.Printf(out, "The next start tries the PIN of %s once.\n", name)
+	return plaintext.Printf(out, "The signer tries each PIN of %s once more. If the HSM is fenced: chancery hsm admit %[1]s\n", name)
 }
 
 // hasFailedLogin reports whether a failed login of a token's user or SO is recorded. A signer's records are for its own user to read.

@@ -18,15 +18,16 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/cmd/internal/cli/approve"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/config"
 	"chancery/dbstore/tables"
+	"chancery/hsmstore/protocol/sopins"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
-	"chancery/internal/safefile"
 )
 
 func hsmSupplyCommand() *cobra.Command {
@@ -35,8 +36,9 @@ func hsmSupplyCommand() *cobra.Command {
 		Use: "supply-so-pins REQUEST --from FOLDER", Short: "Supply the SO PINs until a request has run, and then remove them",
 		Example: "  chancery hsm supply-so-pins 4f2a9c07d1e35b68 --from /media/safe",
 		Long: "Run this as root on the server, after the last vote. For each token with so_pin: file:PATH, it copies the file of\n" +
-			"the same name from FOLDER to PATH. It removes the copies when the request has ended, after --timeout, or on a signal.\n" +
-			"It never changes a file that is already at PATH. Exit code 5 if the request is still waiting, and 1 if it has failed.",
+			"the same name from FOLDER to PATH. The copies are removed when the request has ended, after --timeout, or on a\n" +
+			"signal. If this command is killed, the signer removes them. A file that somebody else has put at PATH is never changed.\n" +
+			"Exit code 5 if the request is still waiting, and 1 if it has failed.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 || s.folder == "" {
 				return exit.Errorf(exit.Usage, "give the ID of one request, and --from FOLDER with the files of the SO PINs")
@@ -66,6 +68,7 @@ type soPINSupply struct {
 	at      snapshotFlags
 	cfg     *config.Config
 	request string
+	hash    [32]byte // of the request, once it has been read
 	folder  string
 	timeout time.Duration
 }
@@ -86,10 +89,20 @@ func (s *soPINSupply) run(ctx context.Context, out io.Writer) (err error) {
 		return err
 	}
 
+	// Another run of this command may have taken a PIN over for its own request.
+	lease := sopins.Lease{Request: s.hash, Until: time.Now().Add(s.timeout)}
+	isOurs := func(l sopins.Lease) bool { return l.Request == lease.Request && l.Until.Equal(lease.Until) }
+
 	for _, path := range slices.Sorted(maps.Keys(pins)) {
-		// A file that this command has not written may be the only copy of its PIN.
-		failure := asReader(func() error { return safefile.WriteNew(path, pins[path], 0o600) })
-		if errors.Is(failure, fs.ErrExist) {
+		defer func() {
+			err = errors.Join(err, asReader(func() error {
+				_, err := sopins.RemoveIf(path, isOurs)
+				return err
+			}))
+		}()
+
+		failure := asReader(func() error { return sopins.Supply(path, pins[path], lease) })
+		if errors.Is(failure, sopins.ErrNotSupplied) {
 			plaintext.Printf(out, "warning: %s is already there, and will not be removed\n", path)
 			continue
 		}
@@ -97,8 +110,6 @@ func (s *soPINSupply) run(ctx context.Context, out io.Writer) (err error) {
 			return fmt.Errorf("supplying an SO PIN: %w; its folder must exist, and with the package it exists only while the services run",
 				failure)
 		}
-
-		defer func() { err = errors.Join(err, asReader(func() error { return os.RemoveAll(path) })) }()
 	}
 
 	plaintext.Printf(out, "The SO PINs are supplied until %s has run.\n", s.request)
@@ -169,6 +180,7 @@ func (s *soPINSupply) reportEnd(ctx context.Context, out io.Writer) (ended bool,
 	case err != nil:
 		return false, err
 	case request.State == admin.Pending, request.State == admin.Approved:
+		s.hash = quorum.ProposalHash(request.Proposal)
 		return false, nil
 	case request.State == admin.Done:
 		return true, approve.PrintResult(out, s.request, "the request was carried out", request.Result)

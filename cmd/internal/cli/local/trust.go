@@ -35,7 +35,7 @@ func hsmTrustCommand() *cobra.Command {
 			"officers. Without --officers, the command shows the officers and their digest, changes nothing, and exits with code 2.\n\n" +
 			"The first run also copies any HSM journals from the server's folder to the signer's folder; stop the server first. The\n" +
 			"CA must have signing limits. The command is safe to repeat. After chancery init or chancery recover, it is not needed.\n\n" +
-			"With --add-signer, it first moves a packaged installation behind the signer: it adds hsm.signer to the configuration\n" +
+			"With --add-signer, it first separates the signer of a packaged installation: it sets hsm.signer in the configuration\n" +
 			"file, and does what chancery hsm prepare does. Nothing is changed until the CA and the officers are confirmed.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return t.run(c.Context(), c.OutOrStdout()) },
@@ -44,7 +44,7 @@ func hsmTrustCommand() *cobra.Command {
 	c.Flags().StringVar(&t.file, "config", config.InstalledFile, "configuration `FILE`")
 	c.Flags().StringVar(&t.ledger, "ledger", "", "the CA's audit log `ID`, 64 hex digits, from your own records: chancery init printed it")
 	c.Flags().StringVar(&t.officers, "officers", "", "`DIGEST` of the officers in force, 64 hex digits, once you have compared them")
-	c.Flags().BoolVar(&t.addSigner, "add-signer", false, "first move this installation behind the signer")
+	c.Flags().BoolVar(&t.addSigner, "add-signer", false, "first give the signer of this installation its own user")
 	c.Flags().BoolVar(&t.onlyChecks, "only-check", false, "")
 	c.Flags().Lookup("only-check").Hidden = true
 	return command.NeedsNone(c, "writes the files of this machine's signer, as root")
@@ -72,9 +72,9 @@ func (t *trust) run(ctx context.Context, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if cfg.HSM.Signer == "" && !t.onlyChecks {
+	if cfg.HasChildSigner() && !t.onlyChecks {
 		return exit.Errorf(exit.Config,
-			"config: %s has no hsm.signer, so there is no signer to tell; see docs/operating/upgrade.md#move-to-the-signer", t.file)
+			"config: %s names no separate signer; add --add-signer, see docs/operating/upgrade.md#separate-the-signer", t.file)
 	}
 	if err := cfg.BecomeOperator(); err != nil {
 		return err
@@ -86,7 +86,7 @@ func (t *trust) run(ctx context.Context, out io.Writer) error {
 	}
 	if !decisions.HasSigningLimits() {
 		return exit.Errorf(exit.Config, "this CA has no signing limits, so its signer would sign nothing. "+
-			"While the server still runs without a separate signer, have the officers approve: chancery hsm ceilings propose. "+
+			"While the server still starts the signer itself, have the officers approve: chancery hsm ceilings propose. "+
 			"Nothing was changed")
 	}
 	if err := t.checkOfficers(out, decisions.Officers()); err != nil {
