@@ -18,6 +18,7 @@ FROM ${BASE}
 # useradd writes this date instead of today's. With it, and without the logs and caches below, two builds are identical.
 ARG SOURCE_DATE_EPOCH
 # A container may lack the user's further groups, so SoftHSM's folders do not rely on the group softhsm.
+# Docker gives a new volume the owner of its mount point, so the signer's mount points exist too.
 RUN --mount=type=bind,from=package,target=/package set -e; \
     if ! dpkg -s softhsm2 ca-certificates sqlite3 >/dev/null 2>&1; then \
         apt-get update; \
@@ -29,7 +30,8 @@ RUN --mount=type=bind,from=package,target=/package set -e; \
     dpkg -i /package/chancery.deb; \
     rm -f /var/log/dpkg.log /var/cache/ldconfig/aux-cache; \
     chmod -R a+rX /etc/softhsm; \
-    chown -R chancery:chancery /var/lib/softhsm
+    chown -R chancery:chancery /var/lib/softhsm; \
+    install -d -m 750 -o chancery -g chancery /var/lib/chancery-signer /var/lib/chancery-signer/journals /run/chancery-hsm
 LABEL org.opencontainers.image.title="Chancery" org.opencontainers.image.licenses="Apache-2.0"
 # A number, because Kubernetes cannot tell whether a name is root.
 USER 65532:65532

@@ -3,18 +3,20 @@
 
 public_url: https://ca.example.internal   # where clients reach ACME, API and console; its host goes into certificates
 
+features: [acme, signing]                 # all others are off
+
 hsm:
-  # signer: /run/chancery-hsm/socket                # keeps the PINs from the server, in /etc/chancery/pins: docs/operating/signer.md
+  signer: /run/chancery-hsm/socket                  # keeps the PINs from the server, in /etc/chancery/pins: docs/operating/signer.md
   members:
     - name: alpha
       uri: pkcs11:module-path=/usr/lib/softhsm/libsofthsm2.so;token=ca-alpha
-      pin: credential:alpha-pin                     # the file /etc/chancery/credentials/alpha-pin
-      so_pin: file:/root/alpha-so-pin               # the security officer's PIN; the server must not be able to read it,
-      #                                             # or "shares:" (officers hold it), or device (the vendor's quorum)
+      pin: credential:alpha-pin                     # the file /etc/chancery/pins/alpha-pin
+      # The security officer's PIN: a file that exists only during a ceremony, "shares:" (officers hold it), or device (vendor's quorum).
+      so_pin: file:/run/chancery-hsm/so-pins/alpha-so-pin
     # - name: beta                                  # a second HSM, which takes over when the first fails
     #   uri: pkcs11:module-path=/usr/lib/softhsm/libsofthsm2.so;token=ca-beta
     #   pin: credential:beta-pin
-    #   so_pin: file:/root/beta-so-pin
+    #   so_pin: file:/run/chancery-hsm/so-pins/beta-so-pin
     # - name: notary                                # a token that only signs the audit log, with a PIN of its own
     #   uri: pkcs11:module-path=/usr/lib/softhsm/libsofthsm2.so;token=ca-notary
     #   pin: credential:notary-pin
@@ -28,7 +30,7 @@ hsm:
   #   - name: far
   #     uri: pkcs11:module-path=/usr/lib/softhsm/libsofthsm2.so;token=ca-far
   #     pin: credential:far-pin
-  #     so_pin: file:/root/far-so-pin
+  #     so_pin: file:/run/chancery-hsm/so-pins/far-so-pin
 
 # backup:                                           # the database, the journals and the wrapped keys, every day
 #   encrypt_to: [/etc/chancery/recovery.key.pub]    # from chancery backup new-key

@@ -42,7 +42,8 @@ waiting: false
 # PostgreSQL's password file. It must hold no SO PIN.
 secret: ""
 
-# A second container that keeps the PINs from the server (docs/operating/signer.md). Without it, the server reads them from secret.
+# Required: a second container that keeps the PINs from the server (docs/operating/signer.md). To do without it, set config.hsm.signer to
+# child. The server then reads the PINs from secret, and chancery status warns of that.
 #   secret             required: the name of another Secret, whose key NAME is the user PIN credential:NAME
 #   image              with the HSM's module, and of the same version of Chancery as image, which is the default
 #   extraVolumeMounts  what the module needs, of extraVolumes. The server gets only the extraVolumeMounts below
@@ -115,7 +116,7 @@ extraArgs: []
 # Manifests to install as they are, such as a NetworkPolicy or a ServiceMonitor.
 extraObjects: []
 
-# What the server needs, or without a signer an HSM's module. With a signer, put the module's secrets into signer.extraEnvFrom.
+# What the server needs, and with config.hsm.signer: child also the HSM's module. Otherwise put its secrets into signer.extraEnvFrom.
 # Sidecars must meet the namespace's pod security level themselves.
 extraEnv: []
 extraEnvFrom: []

@@ -4,16 +4,20 @@
 public_url: https://localhost:8443
 public_http_url: http://localhost:8080
 
+features: [acme, signing]
+
 listen:
   https: 0.0.0.0:8443
   http: 0.0.0.0:8080
 node_id: env:NODE
-# Clear text, on the project's own network. A database on another machine needs sslmode=verify-full.
-database: postgres://chancery@db/chancery?sslmode=disable
+# Through a Unix socket. A database on another machine needs sslmode=verify-full.
+database: postgres://chancery@/chancery?host=/run/postgresql
 ledger:
   secret: credential:database-secret
 
 hsm:
+  signer: /run/chancery-hsm/socket
+  signer_folder: /var/lib/chancery-signer
   members:
     - name: alpha
       uri: pkcs11:module-path=/usr/lib/softhsm/libsofthsm2.so;token=ca-alpha

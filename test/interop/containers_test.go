@@ -110,13 +110,14 @@ func databaseWithPassword(t testing.TB) (db *pgcluster.Cluster, folder string, d
 	return db, folder, func() (net.Conn, error) { return net.Dial("unix", folder+"/.s.PGSQL.5432") }
 }
 
-const newOfficers = "chancery people new-key alice --out alice.pem; chancery people new-key bob --out bob.pem\n"
+const newOfficers = "for name in ada alice bob carol; do rm -f $name.pem*; chancery people new-key $name --out $name.pem; done\n"
 
 // rootOf returns the fingerprint that chancery init has printed.
 func rootOf(out string) string { return manual.Find(`Root SHA-256 +(\S+)`, out)[0] }
 
 // composeService is a service as docker compose config prints it.
 type composeService struct {
+	Entrypoint  []string
 	Command     []string
 	Environment map[string]string
 	Tmpfs       []string
@@ -143,7 +144,9 @@ func (p *composeProject) spec(t *testing.T, image *container.Image, name string)
 	service := p.Services[name]
 	s := image.Defaults(t)
 	s.Command = slices.Concat(image.Entrypoint, service.Command)
-	s.Hosts = []string{"db"}
+	if service.Entrypoint != nil {
+		s.Command = slices.Concat(service.Entrypoint, service.Command)
+	}
 	for variable, value := range service.Environment {
 		s.Env = append(s.Env, variable+"="+value)
 	}
@@ -175,36 +178,52 @@ func (c containers) compose(t *testing.T) {
 		write(t, dir, name, []byte(manual.Read(t, "deploy/compose/"+name)))
 	}
 	host := container.NewNetwork(t)
-	host.Shell(dir, newOfficers+c.blocks["compose-secrets"]+"docker-compose config --format json >project.json")
+	host.Shell(dir, newOfficers+c.blocks["compose-secrets"]+"docker-compose --profile operator config --format json >project.json")
 	project := composeProject{volumes: map[string]string{}}
 	if err := json.Unmarshal(must1(os.ReadFile(dir+"/project.json")), &project, json.MatchCaseInsensitiveNames(true)); err != nil {
 		t.Fatal(err)
 	}
-	_, socket, database := databaseWithPassword(t)
+	_, socket, _ := databaseWithPassword(t)
+	project.volumes["database-socket"] = socket
+	program.Must(t, nil, "chmod", "a+x", socket)
 	program.Must(t, []string{"DB_PASSWORD=" + project.Services["db"].Environment["DB_PASSWORD"]},
 		"psql", "-h", socket, "-U", "postgres", "-v", "ON_ERROR_STOP=1", "-f", dir+"/database.sql")
 	start := func(s container.Spec) (*container.Container, *container.Network) {
 		n := container.NewNetwork(t)
-		n.Forward("5432", database)
 		return c.image.Start(t, n, s), n
 	}
 
-	waiting := project.spec(t, c.image, "ca-1")
-	waiting.Command = []string{"sleep", "infinity"}
-	waiting.Dir = "/tmp"
-	setup, _ := start(waiting)
+	operator := func(name string) *container.Container {
+		waiting := project.spec(t, c.image, name)
+		waiting.Command = []string{"sleep", "infinity"}
+		waiting.Dir = "/tmp"
+		started, _ := start(waiting)
+		return started
+	}
+
+	setup := operator("operator-1")
 	root := rootOf(host.Shell(dir, dockerExec(setup)+c.blocks["compose-init"]))
+	status := host.Shell(dir, setup.Exec()+" chancery-hsm status || test $? = 8")
+	trust := strings.NewReplacer(
+		"docker compose run --rm operator-2", operator("operator-2").Exec()+" chancery",
+		"LEDGER", manual.Find(`Audit log ID +(\S+)`, status)[0],
+		"OFFICERS", manual.Find(`Officers +(\S+)`, status)[0])
+	host.Shell(dir, trust.Replace(c.blocks["compose-trust"]))
 
 	for _, name := range []string{"ca-1", "ca-2"} {
+		signer, _ := start(project.spec(t, c.image, strings.Replace(name, "ca", "signer", 1)))
+		signer.Until("the signer is ready", func() bool { return strings.Contains(signer.Output.String(), "the signer is ready") })
+
 		node, n := start(project.spec(t, c.image, name))
 		for _, p := range project.Services[name].Ports {
 			publish(t, host, p.Published, n, fmt.Sprint(p.Target))
 		}
 		node.Until(name+" serves", func() bool { return strings.Contains(node.Output.String(), "msg=serving") })
+		host.Shell(dir, node.Exec()+" test ! -s /run/secrets/alpha-pin")
 	}
 	host.Shell(dir, `
 		for port in 8443 8444; do
-			chancery login https://localhost:$port --token-file secrets/admin.token --fingerprint `+root+`
+			chancery login https://localhost:$port --officer ada --officer-key ada.pem --fingerprint `+root+`
 			chancery cert issue www.example.internal --out at-$port
 		done
 		chancery cert show "$(openssl x509 -in at-8443.pem -noout -serial | cut -d= -f2)"
@@ -284,9 +303,12 @@ func (c cluster) createCA(state, set string) (ledger string) {
 	delete(c.kubelet.Claims, "tokens")
 	p := c.createWaiting(state, set, 0)
 
-	out := p.Network.Shell(c.dir, "rm -f alice.* bob.*\n"+newOfficers+kubectlExec(p.Container)+`
+	// The clients of this test are curl, and need a bearer token. A CA without an administrator has one.
+	create := strings.Replace(c.blocks["chart-init"], "--administrator ada=ada.pem.pub", "", 1) + "kubectl -- cat admin.token >admin.token"
+
+	out := p.Network.Shell(c.dir, newOfficers+kubectlExec(p.Container)+`
 		kubectl -- softhsm2-util --init-token --free --label ca-alpha --pin "$(cat alpha-pin)" --so-pin "$(cat alpha-so-pin)"
-		`+c.blocks["chart-init"])
+		`+create)
 	write(c.t, c.dir, "root.pem", []byte(out))
 	if p.Endpoint(set) != "" || p.Endpoint(set+"-crl") != "" {
 		c.t.Error("a Service leads to the waiting pod")
@@ -378,7 +400,7 @@ func (c containers) chart(whole *testing.T) {
 	var first, second *container.Pod
 
 	t.Step("it installs under the restricted profile", func() { c.installChart(t, k.dir) })
-	t.Step("without the value signer, one container serves", func() {
+	t.Step("with a child signer, one container serves", func() {
 		k.createCA("alone-waiting", "alone")
 		only, _ := k.create("alone-serving", "alone", 0)
 		k.serves(only, "alone")

@@ -39,8 +39,13 @@ A waiting pod runs the commands of both sides.
 
 {{- define "chancery.checkSigner" -}}
 {{- $hsm := default dict .Values.config.hsm }}
-{{- if or (hasKey $hsm "signer") (hasKey $hsm "signer_folder") }}
+{{- $isChild := and (eq (toString $hsm.signer) "child") (not .Values.signer) }}
+{{- if or (and $hsm.signer (not $isChild)) (hasKey $hsm "signer_folder") }}
 {{- fail "the chart sets hsm.signer and hsm.signer_folder; remove them from config, and give the value signer.secret" }}
+{{- end }}
+{{- if not (or .Values.signer $isChild) }}
+{{- $forOld := "A release that was installed without it keeps serving with config.hsm.signer: child, where the server can read the PINs" }}
+{{- fail (printf "signer.secret is required: the name of a Secret with the user PINs. %s" $forOld) }}
 {{- end }}
 {{- with .Values.signer }}
 {{- if eq (required "signer.secret is required" .secret) $.Values.secret }}

@@ -27,9 +27,10 @@ keep sqlite-serving
 # Values from before the signer and the database secret: one image with the module, and one Secret with the PIN.
 sed '/^signer:/d; /^  extraVolumeMounts:/d; /^  image:/d; /^  secret:/d; s/chancery:1/chancery-vendor:1/; s/ca-secrets/ca-pins/' \
 	small.yaml | grep -v database-secret > alone.yaml
-helm -n pki install alone deploy/chart -f alone.yaml -f mounts.yaml --set waiting=true
+refused 'signer.secret is required' helm -n pki install alone deploy/chart -f alone.yaml -f mounts.yaml
+helm -n pki install alone deploy/chart -f alone.yaml -f mounts.yaml --set config.hsm.signer=child --set waiting=true
 keep alone-waiting
-helm -n pki upgrade alone deploy/chart -f alone.yaml -f mounts.yaml
+helm -n pki upgrade alone deploy/chart -f alone.yaml -f mounts.yaml --set config.hsm.signer=child
 keep alone-serving
 
 # With the other branch of each value, no field is unknown to the API server and the pod is still admitted.
@@ -43,6 +44,7 @@ refused 'image is required' render --set image=
 refused 'public_http_url is required' render --set config.public_http_url=
 refused 'remove them from config' render --set config.node_id=ca
 refused 'give the value signer.secret' render --set config.hsm.signer=/run/socket
+refused 'give the value signer.secret' render --set config.hsm.signer=child
 refused 'signer.secret is required' render --set signer.secret=
 refused 'a Secret of its own' render --set signer.secret=ca-secrets
 refused 'could read the PIN of alpha' render --set 'config.hsm.members[0].pin=env:PIN'

@@ -8,6 +8,7 @@ config:
   public_http_url: http://crl.example.internal
   archive: {after: 90d, folder: /srv/archive}
   hsm:
+    signer: child
     members: [{name: alpha, module: /usr/local/lib/libvendor.so, token: ca-alpha, pin: "credential:alpha-pin"}]
 serviceNameInCertificate: false
 listeners: {admin: true, programs: true, metrics: true}
