@@ -69,13 +69,16 @@ var Subject = audit.Digest("machine", []byte(quorum.AdminToken))
 // End returns the row of the entry that ends the token. If the token has that row already, storing it is audit.ErrExists.
 func End() audit.RowChange { return ca.PutSetting{Name: endSetting, Value: []byte{1}} }
 
+// Settings reads the table of settings.
+type Settings interface {
+	// Setting returns a value, or audit.ErrNotFound.
+	Setting(ctx context.Context, name string) ([]byte, error)
+}
+
 // Config holds the dependencies of a [Token].
 type Config struct {
-	Ledger   admin.EnrolmentLedger
-	Settings interface {
-		// Setting returns a value, or audit.ErrNotFound.
-		Setting(ctx context.Context, name string) ([]byte, error)
-	}
+	Ledger    admin.EnrolmentLedger
+	Settings  Settings
 	UserLists func(context.Context) (admin.History, error)
 	Nodes     admin.Nodes
 	Dev       bool // in development mode the token never stops

@@ -202,3 +202,34 @@ func TestMatches(t *testing.T) {
 	expect.Equal(t, "Matches(the token)", token.Matches("secret"), true)
 	expect.Equal(t, "Matches(another text)", token.Matches("secrets"), false)
 }
+
+func (s *site) UserLists(context.Context) (admin.History, error) { return s.users, nil }
+
+func (s *site) LiveServiceAccounts(context.Context, time.Time) ([]admin.ServiceAccount, error) {
+	return []admin.ServiceAccount{
+		{Name: "shop", Owner: quorum.AdminToken},
+		{Name: "transferred", Owner: quorum.AdminToken, Adopted: s.now},
+		{Name: "personal", Owner: "officer:alice"},
+	}, nil
+}
+
+func TestRestoreRevivesNoAccountOfAStoppedToken(t *testing.T) {
+	inManifest := func(s *site) (names []string) {
+		accounts, err := admintoken.ManifestAccounts{All: s, Settings: s, Users: s}.LiveServiceAccounts(t.Context(), s.now)
+		expect.Outcome(t, "LiveServiceAccounts", err, "")
+		for _, one := range accounts {
+			names = append(names, one.Name)
+		}
+		return names
+	}
+
+	s := newSite(t, twoOfficersAnd(carol))
+	expect.Equal(t, "while the token works", inManifest(s), []string{"shop", "transferred", "personal"})
+	expect.Outcome(t, "Revoke", s.start().Revoke(t.Context(), admin.Principal{Kind: admin.ByAdminToken}, "leaked"), "")
+	expect.Equal(t, "after its revocation", inManifest(s), []string{"transferred", "personal"})
+
+	s = newSite(t, twoOfficersAnd(carol, ada))
+	expect.Equal(t, "with an administrator, who stops a new token too", inManifest(s), []string{"shop", "transferred", "personal"})
+	s.change(twoOfficersAnd(carol))
+	expect.Equal(t, "after the administrator has left", inManifest(s), []string{"transferred", "personal"})
+}

@@ -5,11 +5,16 @@ import (
 	"context"
 
 	"chancery/cmd/features"
+	"chancery/ops/admintoken"
 	"chancery/ops/backup"
 )
 
 func (s *openCA) backups() *backup.Service {
 	access := backup.Access{Policies: s.policies, ServiceAccounts: s.db.ServiceAccounts(), Pepper: s.encryption.Pepper}
+	if !s.dev {
+		access.ServiceAccounts = admintoken.ManifestAccounts{All: access.ServiceAccounts, Settings: s.db, Users: s.db.Users()}
+	}
+
 	return &backup.Service{
 		HSM: s.hsm, Authority: s.authority, Publisher: s.crls, Ledger: s.ledger, Checkpoints: s.checkpoint, Keyless: s.keyless,
 		Rows:     backup.Rows{Storage: s.db.CA(), Entries: s.db, Users: s.db.Users(), Access: access},
