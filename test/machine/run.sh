@@ -60,8 +60,11 @@ boot() {
 in_machine() { nsenter --target "$leader" --all -- env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin DEBIAN_FRONTEND=noninteractive "$@"; }
 as_admin() { in_machine runuser -l admin -c "RELEASE_URL=http://localhost:8000; $1"; }
 
-# The commands of the manual: the blocks that begin with ```$1, in the page $2 or else in install.md.
-blocks() { awk -v want="$1" '/^```/ { if (on) { on = 0; printf "%c", 0 } else on = ($0 ~ "^```" want "( exit=5)?$"); next } on' "docs/operating/${2:-install.md}"; }
+# The commands of the manual: the blocks that begin with ```$1, in the page $2 or else in install.md, of the manual in $3 or else this one.
+blocks() {
+	awk -v want="$1" '/^```/ { if (on) { on = 0; printf "%c", 0 } else on = ($0 ~ "^```" want "( exit=5)?$"); next } on' \
+		"${3:-docs}/operating/${2:-install.md}"
+}
 type_in() {
 	while IFS= read -r -d '' block; do
 		# As a reader does, type the fingerprint that was printed in place of the example.
@@ -84,7 +87,12 @@ check() { # what, command
 
 boot
 as_admin "sudo apt-get update -qq && sudo apt-get install -y -qq curl jq certbot dnsmasq-base" >/dev/null
-blocks sh >"$layer/blocks"
+if [ "${from##*.}" = deb ]; then # an old package comes with its own guide
+	dpkg-deb --extract "$from" "$layer/old"
+	blocks sh install.md "$layer/old/usr/share/doc/chancery/docs" >"$layer/blocks"
+else
+	blocks sh >"$layer/blocks"
+fi
 if [ "$database" = postgres ]; then # before the CA is made, which is the second block
 	{
 		head -z -n 1 "$layer/blocks"
@@ -103,7 +111,11 @@ if [ "$from" != package ]; then # instead of the first block
 fi
 type_in <"$layer/blocks"
 ready='for i in $(seq 100); do curl -fs --cacert root.pem https://ca.lab.internal/readyz && exit 0; sleep 0.2; done; exit 1'
-if [ "${from##*.}" = deb ]; then
+if [ "${from##*.}" != deb ]; then
+	check "the CA passes its own security check" "chancery status --json | jq -e '.jobs[] | select(.name == \"security\").state == \"ok\"'"
+	check "nobody has been asked to vote" "chancery approve list --json | jq -e '.approvals == []'"
+	check "it certifies no foreign name" "! chancery cert issue '*.example.com' --out foreign"
+else
 	old=$(as_admin "chancery version")
 	blocks sh | head -z -n 1 | type_in
 	check "the install script leaves the old version alone" "[ \"\$(chancery version)\" = '$old' ]"
