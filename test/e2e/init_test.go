@@ -150,7 +150,7 @@ func TestInitBuildsTheSafeCA(whole *testing.T) {
 		expect.Lacks(t, "init", out, "Admin token")
 		_, err := os.Stat(p.path("admin.token"))
 		expect.ErrorIs(t, "the admin token's file", err, os.ErrNotExist)
-		expect.Contains(t, "init", out, "Backup HSM    far, tested with 3 keys\n")
+		expect.Contains(t, "init", out, "Backup HSM    far, tested with 4 keys\n")
 		expect.Contains(t, "init", out, "First backup  site: ")
 		expect.Lacks(t, "init", out, "still lacks")
 		ledger = []string{"--ledger", ledgerIDLine.FindStringSubmatch(out)[1]}
@@ -325,7 +325,7 @@ func TestInitContinuesAfterACrashInItsBackup(t *testing.T) {
 	expect.Contains(t, "init without the token", p.local(3, safe[:len(safe)-2]...), "continue with --designate far")
 	expect.Contains(t, "init with other roles", p.local(3, append(slices.Clip(safe), "--role", "bob=signer")...), "other officers, roles")
 	expect.Contains(t, "init with other names", p.local(3, append(slices.Clip(safe), "--domain", "other.lab")...), "other domains")
-	expect.Contains(t, "init", p.local(0, safe...), "Backup HSM    far, tested with 3 keys\n")
+	expect.Contains(t, "init", p.local(0, safe...), "Backup HSM    far, tested with 4 keys\n")
 
 	p.serve()
 	await.Until(t, "the status has no findings", func() bool { return len(p.findings()) == 0 })

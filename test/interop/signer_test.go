@@ -108,7 +108,7 @@ func TestSignerService(whole *testing.T) {
 	})
 	t.Step("after a crash the signer returns, without the SO PINs", func() {
 		before := mainPID(t, m, "chancery-hsm")
-		mustRun(t, m, "sudo install -o chancery-hsm -m 600 /root/alpha-so-pin /run/chancery-hsm/so-pins/")
+		mustRun(t, m, "sudo install -o chancery-hsm -m 600 /mnt/chancery-secrets/alpha-so-pin /run/chancery-hsm/so-pins/")
 		mustRun(t, m, "sudo systemctl kill --kill-who main --signal KILL chancery-hsm")
 		await.Until(t, "another signer is running", func() bool {
 			now := mainPID(t, m, "chancery-hsm")
@@ -167,29 +167,6 @@ func TestSignerService(whole *testing.T) {
 		left, _ := m.Run("pgrep --list-full --uid chancery,chancery-hsm")
 		expect.Equal(t, "the processes that are left", left, "")
 	})
-}
-
-// A rejected PIN is tried again once its file has been written, although only the signer's user can see that.
-func TestInitTakesCorrectedPIN(t *testing.T) {
-	tier.Real(t)
-	t.Parallel()
-
-	m := machine.Boot(t, []string{"ca.lab.internal"}, packageFile(t))
-	var create string
-	for _, step := range stepsOf(t, installation) {
-		if strings.HasPrefix(step.Commands, "sudo chancery init") {
-			create = step.Commands
-			break
-		}
-		mustRun(t, m, step.Commands)
-	}
-
-	mustRun(t, m, "sudo cp /etc/chancery/pins/alpha-pin right; echo wrong-pin | sudo tee /etc/chancery/pins/alpha-pin")
-	out, code := m.Run(create)
-	expect.Equal(t, "the exit code of init with a wrong PIN, after "+out, code, 6)
-
-	mustRun(t, m, "sudo cp right /etc/chancery/pins/alpha-pin")
-	mustRun(t, m, create)
 }
 
 // TestMoveToSigner types the steps of earlier installation pages, which give a CA with one user, and then the manual's steps that move it

@@ -20,6 +20,7 @@ import (
 	"chancery/feature"
 	"chancery/feature/request"
 	"chancery/hsmstore"
+	"chancery/hsmstore/protocol/keyalg"
 	"chancery/internal/exit"
 	"chancery/ops/requests"
 )
@@ -90,10 +91,10 @@ func (s *storage) firstIssuers(o ca.Organization) []ca.IssuerSpec {
 // firstKeys returns the keys of a plan's issuers, and the keys for signing documents.
 func (s *storage) firstKeys(p *genesisPlan, wanted Algorithms) ([]hsmstore.KeySpec, error) {
 	holders := s.genesisHolders()
-	best := "P-384"
-	if slices.ContainsFunc(holders, func(m hsmstore.HSMStatus) bool { return !m.Profile.Has(best) }) {
-		best = "P-256"
+	allHave := func(algorithm string) bool {
+		return !slices.ContainsFunc(holders, func(m hsmstore.HSMStatus) bool { return !m.Profile.Has(algorithm) })
 	}
+	best := keyalg.Preferred(allHave)
 
 	var keys []hsmstore.KeySpec
 	for i, algorithm := range []string{cmp.Or(wanted.Root, best), cmp.Or(wanted.Issuing, best)} {
@@ -107,7 +108,7 @@ func (s *storage) firstKeys(p *genesisPlan, wanted Algorithms) ([]hsmstore.KeySp
 	keys = append(keys, hsmstore.KeySpec{Name: config.DocumentName, Purpose: audit.PurposeDocument, Algorithm: "P-256"})
 
 	stamping := admin.TimestampKey()
-	if slices.ContainsFunc(holders, func(m hsmstore.HSMStatus) bool { return !m.Profile.Has(stamping.Algorithm) }) {
+	if !allHave(stamping.Algorithm) {
 		stamping.Algorithm = best
 	}
 	keys = append(keys, hsmstore.KeySpec{Name: stamping.Name, Purpose: audit.PurposeTimestamp, Algorithm: stamping.Algorithm})

@@ -29,6 +29,7 @@ type initResult struct {
 	BackupHSMs     []firstBackupHSM  `json:"backup_hsms,omitempty"`
 	SplitSOPINs    []string          `json:"split_so_pins,omitempty"` // by HSM
 	AdminTokenFile string            `json:"admin_token_file,omitempty"`
+	DatabaseSecret string            `json:"database_secret_file,omitempty"` // if further nodes would need a copy
 	Backups        []string          `json:"backups,omitempty"`
 	PasskeyLinks   map[string]string `json:"passkey_links,omitempty"` // by administrator
 	Lacks          []string          `json:"lacks,omitempty"`
@@ -62,6 +63,9 @@ func (in *initCA) result(cfg *config.Config, f server.Founding, made server.Crea
 		Lacks:          lacks(cfg, f.UserList, made),
 	}
 
+	if cfg.Ledger.Secret == "" && !strings.HasPrefix(cfg.Database, "sqlite:") {
+		r.DatabaseSecret = cfg.SecretFile()
+	}
 	for _, k := range slices.Backward(made.Keys) {
 		r.Keys = append(r.Keys, firstKey{Name: k.Name, Algorithm: k.Algorithm, HSMs: k.Members})
 	}
@@ -112,6 +116,9 @@ func (r initResult) summary() string {
 	}
 	for _, hsm := range r.BackupHSMs {
 		line("Backup HSM", "%s, tested with %d keys", hsm.Name, hsm.Keys)
+	}
+	if r.DatabaseSecret != "" {
+		line("Database", "protected by the secret in %s, which further nodes need", r.DatabaseSecret)
 	}
 	for _, where := range r.Backups {
 		line("First backup", "%s", where)
