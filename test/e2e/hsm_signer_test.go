@@ -35,7 +35,7 @@ func TestServerSupervisesItsSigner(whole *testing.T) {
 
 	t.Step("a killed signer is started again", func() {
 		killed := s.SignerPIDs()[0]
-		s.Check(syscall.Kill(killed, syscall.SIGKILL))
+		expect.ErrorIs(t, "killing the signer", syscall.Kill(killed, syscall.SIGKILL), nil)
 		await.Until(t, "another signer has workers", func() bool {
 			return !slices.Contains(s.SignerPIDs(), killed) && len(s.Workers()) == 2
 		})

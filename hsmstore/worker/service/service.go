@@ -83,12 +83,8 @@ func Serve(ctx context.Context, settings *Settings, log *slog.Logger, ready func
 	if err != nil {
 		return err
 	}
-	stopListening := sync.OnceFunc(func() {
-		_ = os.Remove(settings.Socket) // the next start replaces a socket that stays
-		listener.Close()
-	})
-	defer stopListening()
-	defer context.AfterFunc(ctx, stopListening)()
+	defer listener.Close()
+	defer context.AfterFunc(ctx, func() { listener.Close() })()
 
 	log.Info("the signer is ready", "socket", settings.Socket, "version", protocol.Build)
 	ready()
@@ -109,7 +105,9 @@ func listen(path string) (*net.UnixListener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("hsm.signer: %w; its folder must be the signer's, as /run/chancery-hsm is with the packaged unit", err)
 	}
-	listener.SetUnlinkOnClose(false) // its address may lead through a descriptor that is closed by now
+
+	// The address of a long path leads through a descriptor that is closed by now. Such a socket stays until the next start.
+	listener.SetUnlinkOnClose(listener.Addr().String() == path)
 
 	if err := os.Chmod(path, 0o660); err != nil {
 		listener.Close()
