@@ -42,6 +42,17 @@ func TestFirstDefaultProvisionerKeepsConfiguredNames(t *testing.T) {
 	}
 }
 
+func TestReleasingReservedNamesIsAnnounced(t *testing.T) {
+	const exclusive = `{"names": {"permit": ["web.lab"]}, "external_account_required": true, "exclusive": true}`
+	before := policy.NewSet(policy.Document{Kind: PolicyKind, Name: "web", JSON: []byte(exclusive)})
+	r := review{Review: feature.NewReview(before, policy.Change{Kind: PolicyKind, Name: "web"})}
+
+	name := san.Name{Kind: san.DNS, Value: "www.web.lab"}
+	expect.Equal(t, "default permits it before", r.provisioner(r.Before, DefaultProvisioner).permits(Account{}, name), false)
+	expect.Equal(t, "and afterwards", r.provisioner(r.After, DefaultProvisioner).permits(Account{}, name), true)
+	expect.Contains(t, "releasedNames", fmt.Sprint(r.releasedNames()), "web.lab")
+}
+
 func TestRootsOutOfDateAreNamedBeforeTheVote(t *testing.T) {
 	for years, want := range map[int]struct{ has, lacks string }{
 		-3: {"has expired", "will trust"},

@@ -2537,7 +2537,7 @@ paths:
                 profile: {type: string}
                 provisioner: {type: object, description: 'For devices: a policy of the kind enrolment. It replaces one of that name, and its scep.key is generated if there is none. For ssh: one of the kind ssh, likewise.'}
       responses:
-        '200': {description: 'The wish with its defaults, and owner, generate and policy; for devices and ssh also replaces and unchanged.', content: {application/json: {schema: {type: object}}}}
+        '200': {description: 'The wish with its defaults, and owner, generate and policy; names and added if the CA must allow further domains; for devices and ssh also replaces and unchanged.', content: {application/json: {schema: {type: object}}}}
         '409': {$ref: '#/components/responses/Problem'}
   /api/v1/connections/{id}:
     get:

@@ -60,6 +60,9 @@ type Parameters struct {
 	Login    jsontext.Value `json:"login,omitzero"`     // the policy of the login that the request gives
 	Default  jsontext.Value `json:"default,omitzero"`   // in requests up to 0.5.0: the policy of the default provisioner
 
+	Names jsontext.Value `json:"names,omitzero"`  // the policy server/names, if it must be widened for the domains
+	Added []string       `json:"added,omitempty"` // the domains and networks that it gains
+
 	Replaces  uint64 `json:"replaces,omitzero"`  // with a Provisioner: the entry that put the provisioner of that name into force
 	Unchanged bool   `json:"unchanged,omitzero"` // that provisioner already matches the options
 }

@@ -6,6 +6,7 @@ import (
 	"chancery/admin/workload"
 	"chancery/api/rbac"
 	"chancery/audit"
+	"chancery/ca"
 	"chancery/feature/request"
 	"chancery/hsmstore/protocol/keyalg"
 )
@@ -114,7 +115,12 @@ func (o Template) ServiceAccount(p Parameters) admin.PlannedServiceAccount {
 
 // Changes returns the policies to put into force. The policy of a key comes before the login, so that no job is let in without it.
 func (o Template) Changes(p Parameters) []policy.Change {
-	changes := o.ownChange(p)
+	var changes []policy.Change
+	if p.Names != nil {
+		changes = append(changes, policy.Change{Kind: ca.ServerPolicy, Name: ca.NamesDocument, Document: p.Names})
+	}
+
+	changes = append(changes, o.ownChange(p)...)
 	if o.Gives == Login || o.Gives == PodLogin {
 		changes = append(changes, policy.Change{Kind: workload.PolicyKind, Name: p.Name, Document: p.Login})
 	}

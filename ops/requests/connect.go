@@ -1,10 +1,12 @@
 package requests
 
 import (
+	"context"
 	"slices"
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/policy"
 	"chancery/admin/quorum"
 	"chancery/api/rbac"
 	"chancery/feature"
@@ -44,6 +46,18 @@ func Connect(features feature.List) request.Request[connect.Parameters] {
 	}
 
 	return request.Request[connect.Parameters]{Name: admin.ConnectProgram, Acts: acts, Describe: describe, Effect: effect}
+}
+
+// assessConnection says whom a connection affects besides its own clients, such as the ACME clients whose names it reserves.
+func (d *Describer) assessConnection(ctx context.Context, v request.Viewer, p connect.Parameters) (request.Assessment, error) {
+	template, err := d.Features.Templates().Find(p.Use)
+	if err != nil {
+		return request.Assessment{}, err
+	}
+	if !p.IsExclusive() || p.Policy == nil {
+		return request.Assessment{}, nil
+	}
+	return d.assessPolicyChange(ctx, v, policy.Parameters{Changes: template.Changes(p)})
 }
 
 // connectActs returns the acts of the keys, the policy and the credential.
@@ -93,6 +107,11 @@ func describeConnection(template connect.Template, p connect.Parameters) (d requ
 		d = describeKeyAccess(template, p)
 	} else {
 		d = template.Describe(p)
+	}
+
+	if p.Names != nil {
+		d.Consequences = append(d.Consequences,
+			phrase.Of("This also changes the list of names that the whole CA certifies, to allow %s.", phrase.List(p.Added)))
 	}
 
 	d.Policies = template.Changes(p)

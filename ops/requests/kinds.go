@@ -15,7 +15,8 @@ import (
 func kinds(features feature.List) []anyKind {
 	purposes := keys.Purposes(features)
 	return []anyKind{
-		changeUserList, changePolicy(features), setSigningLimits, kind[connect.Parameters]{Request: Connect(features)},
+		changeUserList, changePolicy(features), setSigningLimits,
+		kind[connect.Parameters]{Request: Connect(features), assess: (*Describer).assessConnection},
 		renewServiceAccounts, adoptAccount, rotateAccount,
 		generateKey(purposes), adoptKey, importKey(purposes), rotateKey(purposes), exportKey, repairKey, destroyKey,
 		addHSM, removeHSM, splitSOPIN,

@@ -3,6 +3,7 @@ package setup
 import (
 	"cmp"
 	"context"
+	"encoding/json/v2"
 	"regexp"
 	"slices"
 	"strings"
@@ -31,6 +32,9 @@ func (s *Service) Plan(ctx context.Context, requester string, w connect.Options)
 	if err != nil {
 		return connect.Parameters{}, err
 	}
+	if err := planNames(p, w.Domains); err != nil {
+		return p.Parameters, err
+	}
 
 	switch {
 	case p.Template.Gives != connect.NoCredential && p.Provisioner != nil:
@@ -52,18 +56,14 @@ func (s *Service) Plan(ctx context.Context, requester string, w connect.Options)
 		err = s.handler(p.Use).Plan(ctx, p)
 	}
 
-	// The list of names is the cause to report, even if the feature has already refused its consequence.
-	if outside := checkDomains(p, w.Domains); outside != nil {
-		return p.Parameters, outside
-	}
 	if err == nil && p.Template.GivesSecret() {
 		err = s.checkNeverUsed(ctx, p)
 	}
 	return p.Parameters, err
 }
 
-// checkDomains refuses domains and networks for which this CA certifies nothing, or only a part. Other entries are left to the feature.
-func checkDomains(p *connect.Plan, domains []string) error {
+// planNames adds to the policy server/names the domains and networks that it lacks. Malformed entries are left to the feature.
+func planNames(p *connect.Plan, domains []string) error {
 	if !p.Template.CertifiesDomains {
 		return nil
 	}
@@ -76,8 +76,25 @@ func checkDomains(p *connect.Plan, domains []string) error {
 	if len(outside) == 0 {
 		return nil
 	}
-	return connect.Refuse("domains", "the policy server/names does not allow %s; first run %s",
-		strings.Join(outside, ", "), ca.AddNamesCommand+" "+strings.Join(outside, " "))
+
+	// The request for a whole provisioner does not keep its domains, so it could not be planned again before it runs.
+	if p.Template.Outline != nil {
+		return connect.Refuse("domains", "the policy server/names does not allow %s; first run %s",
+			strings.Join(outside, ", "), ca.AddNamesCommand+" "+strings.Join(outside, " "))
+	}
+
+	wider, err := limits.With(outside)
+	if err != nil {
+		return err
+	}
+	text, err := json.Marshal(wider)
+	if err != nil {
+		return err
+	}
+
+	p.Added = outside
+	p.Names, err = p.Server.Canonical(ca.ServerPolicy, ca.NamesDocument, text)
+	return err
 }
 
 // checkNeverUsed refuses the name of a retired provisioner. Its accounts are still stored, and would get the access of the new one.

@@ -1,6 +1,7 @@
 package signer
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -80,8 +81,12 @@ func TestServerRequestsAFixUntilItIsDecided(whole *testing.T) {
 		act(p, "names", "remove", "old.example")
 		expect.Lacks(t, "names list", p.Run(0, "names", "list"), "old.example")
 
-		out, _ := p.Try("connect", "other", "--for", "acme", "--domains", "a.lab.example,old.example")
-		expect.Contains(t, "connect", out, "first run chancery names add old.example")
+		out, _ := p.Try("cert", "issue", "www.old.example", "--out", filepath.Join(t.TempDir(), "www"))
+		expect.Contains(t, "cert issue", out, "chancery names add old.example")
+
+		_, shown := decide(p, "connect", "other", "--for", "acme", "--domains", "a.lab.example,new.example")
+		expect.Contains(t, "the request of connect", shown, "the whole CA certifies, to allow new.example.")
+		p.Says(0, "new.example", "names", "list")
 	})
 
 	t.Step("the default directory is closed with one command", func() {
