@@ -74,7 +74,8 @@ func signDigest(s *site.Site, client *http.Client, token, key string) error {
 func signatureRequest(s *site.Site, client *http.Client, token, key string) (status int, err error) {
 	digest := sha256.Sum256([]byte(rand.Text()))
 	statement := formats.Statement{Format: "cms", Hash: "sha256", Digest: digest[:], Artefact: digest[:]}
-	return s.API(client, token, "POST", "/api/v1/sign/attributes", members{"key": key, "statement": statement}, nil)
+	request := members{"key": key, "statement": statement, "timestamp": false} // timestamps are measured by themselves
+	return s.API(client, token, "POST", "/api/v1/sign/attributes", request, nil)
 }
 
 // measure prints the rate of a load. The cores in use include the clients', and show whether the machine is the limit.

@@ -26,6 +26,8 @@ func BenchmarkSigning(b *testing.B) {
 	s.Overlay("signing:\n  tsa_rate: 1000000\n")
 	s.Profiled()
 	s.Start()
+	s.Decided("key", "create", "tsa", "--purpose", "timestamp", "--algorithm", "P-256")
+	s.Command(0, "key", "disable", "timestamp", "--reason", "the figures are for P-256")
 	cryptography := bareCryptography(b)
 
 	client, token := s.Client(), s.Token()

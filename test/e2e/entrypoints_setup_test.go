@@ -402,13 +402,13 @@ func (c *fullCA) createTenants() {
 	}
 }
 
-// findings returns what status says at both nodes, except about the machine's time service, which a test cannot choose.
+// findings returns what status says at both nodes, except that this CA was created for any name.
 func (c *fullCA) findings() (all []string) {
 	for _, node := range slices.Compact([]*site.Site{c.S, c.front}) {
 		var status api.Status
 		c.read(node, "/api/v1/status", &status)
 		for _, f := range status.Findings {
-			if f.Check != "clock-unsynchronized" && f.Check != "no-timestamps" {
+			if f.Check != "names-unrestricted" {
 				all = append(all, fmt.Sprintf("%s at %s: %s", f.Check, status.Node, f.Text))
 			}
 		}

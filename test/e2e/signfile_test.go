@@ -207,7 +207,7 @@ func TestBuildSignsFiles(whole *testing.T) {
 	})
 
 	t.Step("a later revocation makes a signature invalid", func() {
-		// Revoked afterwards, the signature has no time-stamp that would show it to be older.
+		// The compromise has no date, so no timestamp shows that the signature is older.
 		s.Command(0, "cert", "revoke", r.Signatures[0].Serial, "--cause", "keyCompromise")
 		if r := examine("", octets, signed); r.Valid || !strings.Contains(r.Signatures[0].Problem, "revoked") {
 			t.Errorf("a PDF whose signer is revoked: %+v", r)

@@ -169,7 +169,7 @@ func (c *cluster) findings() (all error) {
 // isExpected reports whether a finding truly recalls a fault of the run, or concerns the test's machine.
 func (c *cluster) isExpected(f api.Finding) bool {
 	switch f.Check {
-	case "recovery-losses", "clock-unsynchronized":
+	case "recovery-losses", "clock-unsynchronized", "names-unrestricted":
 		return true
 	case "clock-jumped", "clock-ran-ahead":
 		return c.report.byKind[clockJump] > 0

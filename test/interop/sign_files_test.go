@@ -359,7 +359,7 @@ func TestSignFiles(t *testing.T) {
 	t.Run("revoked", func(t *testing.T) {
 		st := st.with(t)
 		notes := st.file("notes.txt", []byte("Notes"))
-		st.run(0, "sign", notes, "--key", "release")
+		st.run(0, "sign", notes, "--key", "release", "--no-timestamp")
 
 		serial := site.Certificate(t,
 			st.file("release.pem", []byte(st.run(0, "policy", "explain", "release", "--public")))).SerialNumber.Text(16)
