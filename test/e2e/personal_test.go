@@ -301,10 +301,10 @@ func inFolder(t testing.TB, dir, value string) (found bool) {
 	t.Helper()
 
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
+		if err != nil || !d.Type().IsRegular() {
 			return err
 		}
-		b, err := os.ReadFile(path)
+		b, err := readUnlessReplaced(path)
 		found = found || bytes.Contains(b, []byte(value))
 		return err
 	})
@@ -313,6 +313,15 @@ func inFolder(t testing.TB, dir, value string) (found bool) {
 	}
 
 	return found
+}
+
+// readUnlessReplaced returns nothing for a temporary file of a running signer, which has been renamed since it was listed.
+func readUnlessReplaced(path string) ([]byte, error) {
+	content, err := os.ReadFile(path)
+	if os.IsNotExist(err) {
+		return nil, nil
+	}
+	return content, err
 }
 
 // tamperBeside changes what an export has beside its entries.
@@ -515,8 +524,8 @@ func TestAttack_AUD_17_SecretsInLogsAndExports(whole *testing.T) {
 
 		for _, dir := range []string{filepath.Join(s.Dir, "journal"), out} {
 			err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-				if err == nil && !d.IsDir() {
-					places[path], err = os.ReadFile(path)
+				if err == nil && d.Type().IsRegular() {
+					places[path], err = readUnlessReplaced(path)
 				}
 				return err
 			})

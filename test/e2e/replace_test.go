@@ -49,7 +49,8 @@ func (p *past) replace(want int, member, ledger string, args ...string) string {
 // replaceBesideServer asks for a replacement as another node would, which the lock of this folder does not stop.
 func (p *past) replaceBesideServer(ledger string) string {
 	folder := p.T.TempDir()
-	p.Check(os.CopyFS(filepath.Join(folder, "node"), os.DirFS(p.Dir)))
+	p.Check(os.Mkdir(filepath.Join(folder, "node"), 0o700))
+	site.CopyFile(p.T, filepath.Join(p.Dir, "chancery.yaml"), filepath.Join(folder, "node", "chancery.yaml"))
 	out, _ := program.Run(p.T, nil, program.Chancery, "recover", "replace-hsms", "--dir", filepath.Join(folder, "node"),
 		"--config", p.OverlayFile,
 		"--hsm", "far", "--ledger", ledger, "--request", filepath.Join(folder, "request.json"))

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	signerPage = "docs/operating/signer.md"
-	moveSteps  = "docs/operating/upgrade.md#separate-the-signer"
+	signerPage  = "docs/operating/signer.md"
+	upgradePage = "docs/operating/upgrade.md"
 )
 
 // mustRun runs a script that has to succeed on a machine, and returns what it printed.
@@ -186,7 +186,7 @@ func TestMoveToSigner(t *testing.T) {
 
 			reinstall(t, m)
 			awaitIssuing(t, m)
-			expect.Equal(t, "the signer's process after an upgrade with one user", mainPID(t, m, "chancery-hsm"), "0")
+			expect.Equal(t, "the separate signer's process after an upgrade with one user", mainPID(t, m, "chancery-hsm"), "0")
 
 			expect.Contains(t, "the check before an upgrade", mustRun(t, m, "sudo chancery config check --upgrade"), "no extra steps")
 
@@ -194,9 +194,11 @@ func TestMoveToSigner(t *testing.T) {
 			wrong := strings.Repeat("0", 64)
 			_, code := m.Run("sudo chancery hsm trust --add-signer --ledger " + wrong + " --officers " + wrong)
 			expect.Equal(t, "the exit code for another audit log", code, 7)
-			mustRun(t, m, "! sudo grep '^ *signer:' /etc/chancery/chancery.yaml && sudo test -e /etc/chancery/credentials/alpha-pin")
+			mustRun(t, m, "sudo grep '^ *signer: child' /etc/chancery/chancery.yaml && sudo test -e /etc/chancery/credentials/alpha-pin")
 
-			follow(t, m, &reader, moveSteps)
+			// The page's first step is for a CA without signing limits. TestCAOfThePreviousReleaseGetsASeparateSigner has that.
+			follow(t, m, &reader, upgradePage+"#2-confirm-the-officers")
+			follow(t, m, &reader, upgradePage+"#3-move-and-start-both-services")
 			awaitIssuing(t, m)
 			checkSeparated(t, m)
 			mustRun(t, m, "sudo chancery audit verify; sudo chancery config check --upgrade; sudo chancery-hsm status")

@@ -145,7 +145,6 @@ func (c *check) from030() {
 	add(&c.After, c.Purposes[audit.PurposeSSHHost], "Upgrade the client on SSH hosts")
 	add(&c.After, c.signsFiles(), "Date the compromise of revoked signing certificates with chancery cert revoke --since, "+
 		"so that earlier signatures stay valid")
-	add(&c.After, c.cfg.HasChildSigner(), "Separate the signer; see docs/operating/upgrade.md#separate-the-signer")
 }
 
 func (c *check) from040() {
@@ -176,5 +175,6 @@ func (c *check) from050() {
 		"Its certificate stays valid until it expires", c.Renewals)
 
 	add(&c.After, c.Renewals > 0, "Upgrade the hosts that use chancery cert renew, and install their timers again")
+	add(&c.After, c.cfg.HasChildSigner(), "Separate the signer; see docs/operating/upgrade.md#separate-the-signer")
 	add(&c.After, true, "Run chancery status, which lists the certificates that have escaped a revocation or no longer renew")
 }

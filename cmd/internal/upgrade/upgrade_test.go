@@ -25,7 +25,7 @@ func TestOnlyLaterReleasesHaveSteps(t *testing.T) {
 	oldest := stepsOf(47, withSOPIN)
 	expect.Equal(t, "the release of migration 47", oldest.From, "0.1.0")
 	expect.Contains(t, "its required steps", strings.Join(oldest.Required, "\n"), "Move the SO PIN of alpha")
-	expect.Contains(t, "the steps of later releases", strings.Join(oldest.After, "\n"), "Move to the signer")
+	expect.Contains(t, "the steps of later releases", strings.Join(oldest.After, "\n"), "Separate the signer")
 
 	expect.Equal(t, "the release of schema 281", stepsOf(281, withSOPIN).From, "0.4.0")
 	expect.Equal(t, "the steps that 0.4.0 requires", len(stepsOf(281, withSOPIN).Required), 0)

@@ -54,6 +54,7 @@ func serveAsChild(ctx context.Context, configFiles []string) error {
 		return err
 	}
 	defer unlock()
+	defer os.Remove(settings.Socket) // also a long path's, which would trouble those who copy the folder
 
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	return Serve(ctx, settings, log.With("process", "signer"), func() { fmt.Println() })
