@@ -15,7 +15,9 @@ esac
 [ "${CHANCERY_UPGRADE_CHECKED:-}" != yes ] || exit 0
 
 installed=/usr/bin/chancery
+configuration=/etc/chancery/chancery.yaml
 [ -x $installed ] || exit 0
+[ -e $configuration ] || exit 0 # init has not run yet
 
 refuse() {
 	cat >&2 <<END

@@ -16,6 +16,7 @@ type installation struct {
 	version, database string
 	secret            string // where the node has it: "file", "setting" or ""
 	more              string // further rows of config show
+	beforeInit        bool   // there is no configuration file
 }
 
 // preinstall runs the package's script beside a stand-in for the installed program, and reports whether it refuses.
@@ -40,7 +41,12 @@ func (in installation) preinstall(t *testing.T, argument string, env ...string) 
 
 	script, err := os.ReadFile("../../../deploy/package/preinstall.sh")
 	expect.Outcome(t, "reading the script", err, "")
-	cmd := exec.Command("sh", "-c", strings.Replace(string(script), "=/usr/bin/chancery", "="+program, 1), "preinst", argument)
+	if !in.beforeInit {
+		write("chancery.yaml", "")
+	}
+
+	here := strings.NewReplacer("=/usr/bin/chancery", "="+program, "=/etc/chancery", "="+dir)
+	cmd := exec.Command("sh", "-c", here.Replace(string(script)), "preinst", argument)
 	cmd.Env = append(os.Environ(), env...)
 
 	out, err := cmd.CombinedOutput()
@@ -87,6 +93,9 @@ func TestWhenThePackageChecks(t *testing.T) {
 	expect.Equal(t, "an upgrade that was checked is refused", old.preinstall(t, "upgrade", "CHANCERY_UPGRADE_CHECKED=yes"), false)
 	expect.Equal(t, "dpkg's installation is refused", old.preinstall(t, "install"), false)
 	expect.Equal(t, "rpm's installation is refused", old.preinstall(t, "1"), false)
+
+	old.beforeInit = true
+	expect.Equal(t, "an upgrade before init is refused", old.preinstall(t, "upgrade"), false)
 
 	withJobs := installation{version: "0.5.0", database: "sqlite:ca.db", more: "signing.workloads[0].issuer  x  chancery.yaml, line 9\n"}
 	expect.Equal(t, "an upgrade with signing.workloads is refused", withJobs.preinstall(t, "upgrade"), true)
