@@ -73,7 +73,7 @@ func unfolded(page string) (text string, labels []string) {
 			}
 		}
 
-		isFileName := n.Parent != nil && n.Parent.Data == "tr" && strings.Contains(text, "SHA-256")
+		isFileName := n.Parent != nil && n.Parent.Data == "tr" && (strings.Contains(text, "SHA-256") || strings.Contains(text, " · "))
 		if inMain && (n.Data == "dt" || n.Data == "th") && !isFileName {
 			labels = append(labels, strings.TrimSpace(text))
 		}

@@ -25,9 +25,11 @@ func TestSigningPages(t *testing.T) {
 	Has(t, v.Get("/console/keys/release-signing/access"), 200, "machine:ci", "1,200", "08:00–18:00 UTC mon",
 		"Claim ref", `href="/console/policies/signing/release-signing"`)
 	Has(t, v.Get("/console/keys/release-signing"), 200, "--wait")
-	Has(t, v.Get("/console/approvals/"+a.ID), 200, "File SHA-256, as stated by the requester", strings.Repeat("00", 32),
-		"Size, as stated by the requester", "123,456 bytes", "description, as stated by the requester", "setup",
-		"Digest that is signed", "The server has not seen the file")
+	request := Has(t, v.Get("/console/approvals/"+a.ID), 200, "description, as stated by the requester", "setup",
+		"Digest that is signed", "has checked from which files the digests come")
+	if strings.Contains(request, "File SHA-256") {
+		t.Error("an unchecked request shows the hash of a file")
+	}
 	if w := v.Get("/console/keys/none"); w.Code != 404 {
 		t.Errorf("no key: %d", w.Code)
 	}
