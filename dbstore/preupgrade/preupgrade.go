@@ -12,9 +12,7 @@ import (
 
 	"chancery/audit"
 	"chancery/dbstore"
-	signatures "chancery/dbstore/signing"
 	"chancery/migrations"
-	"chancery/signing"
 )
 
 // Facts describe a database.
@@ -29,7 +27,6 @@ type Facts struct {
 
 	SharedNames        bool // an ACME provisioner has names behind an external account key, and does not reserve them
 	UncheckedApprovals bool // a signing policy needs approval, and omits checked
-	Unstamped          []signing.Unstamped
 }
 
 // Account is a credential of a service account that has not expired and is not revoked.
@@ -76,10 +73,6 @@ func Read(ctx context.Context, db *dbstore.DB) (f Facts, err error) {
 		return f, err
 	}
 
-	if f.Unstamped, err = signatures.NewReader(db).Unstamped(ctx); err != nil {
-		return f, err
-	}
-
 	f.Accounts, err = readAccounts(ctx, db, f.Migration)
 	return f, err
 }
@@ -95,7 +88,7 @@ func (f *Facts) notePolicy(kind string, document []byte) {
 	case "provisioner":
 		isGuarded := members["external_account_required"] == true && members["names"] != nil
 		f.SharedNames = f.SharedNames || isGuarded && members["exclusive"] == nil
-	case signing.PolicyKind:
+	case "signing":
 		needsApproval := members["approval"] == true || members["approvers"] != nil
 		f.UncheckedApprovals = f.UncheckedApprovals || needsApproval && members["checked"] == nil
 	}

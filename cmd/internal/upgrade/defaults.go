@@ -20,6 +20,6 @@ func (c *check) namesAndSignatures() {
 		"Review the requests that reserve the names of ACME provisioners for clients with their external account keys")
 	add(&c.After, signs && !hasTimestampKey, "Approve the request for a timestamp key")
 	add(&c.After, signs && c.UncheckedApprovals, "Review the requests that have the files of approved releases checked")
-	add(&c.After, len(c.Unstamped) > 0, "Sign again what must last. Signatures without timestamps, by key: %s",
-		signing.ListUnstamped(c.Unstamped))
+	add(&c.After, len(c.unstamped) > 0, "Sign again what must last. Signatures without timestamps, by key: %s",
+		signing.ListUnstamped(c.unstamped))
 }

@@ -18,6 +18,7 @@ import (
 	"chancery/dbstore/tables"
 	"chancery/feature"
 	"chancery/hsmstore/hsmconfig"
+	"chancery/signing"
 )
 
 // Plan is the result of the check.
@@ -49,6 +50,8 @@ type check struct {
 	features feature.Set
 	users    admin.History
 
+	unstamped []signing.Unstamped
+
 	lacksSecret  bool // this node has no database secret
 	unprotected  bool // no secret protects the database yet
 	runningNodes int
@@ -67,6 +70,9 @@ func Check(ctx context.Context, cfg *config.Config, db *tables.Store) (plan Plan
 		return plan, err
 	}
 	if err := c.readProtection(ctx, db); err != nil {
+		return plan, err
+	}
+	if c.unstamped, err = db.Signing().Unstamped(ctx); err != nil {
 		return plan, err
 	}
 	return c.plan(), nil

@@ -36,7 +36,7 @@ func TestStepsDependOnWhatTheCAUses(t *testing.T) {
 	for step, use := range map[string]func(*check){
 		"build machines":        func(c *check) { c.Purposes = map[audit.Purpose]bool{audit.PurposeCode: true} },
 		"its own signing limit": func(c *check) { c.Policies = map[string]bool{"server/names": true} },
-		"release (2, expiring":  func(c *check) { c.Unstamped = []signing.Unstamped{{Key: "release", Signatures: 2}} },
+		"release (2, expiring":  func(c *check) { c.unstamped = []signing.Unstamped{{Key: "release", Signatures: 2}} },
 		"cert renew":            func(c *check) { c.Renewals = 1 },
 		"Stop all nodes":        func(c *check) { c.cfg.Database = "postgres://db" },
 		"do not renew":          func(c *check) { c.ACMEAccounts = true },
