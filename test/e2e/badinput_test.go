@@ -195,7 +195,7 @@ func TestHSMsAtTheStart(t *testing.T) {
 	if out := s.Command(6, "doctor", "--no-login", "--dir", s.Dir); !strings.Contains(out, "chancery hsm retry-pin alpha") {
 		t.Errorf("doctor does not name the remembered rejection:\n%s", out)
 	}
-	for _, want := range []string{"tries the PIN of alpha once", "No rejected PIN is recorded"} {
+	for _, want := range []string{"tries each PIN of alpha once more", "No rejected PIN is recorded"} {
 		if out := program.Must(t, nil, program.Chancery, "hsm", "retry-pin", "alpha", "--dir", s.Dir); !strings.Contains(out, want) {
 			t.Errorf("retry-pin: %s", out)
 		}

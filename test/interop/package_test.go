@@ -97,9 +97,9 @@ func TestWorkersAreOfTheServersVersion(t *testing.T) {
 		s := p.Serve()
 		defer s.Stop()
 
-		workers := program.Must(t, nil, "ps", "--ppid", fmt.Sprint(s.Cmd.Process.Pid), "-o", "args=")
+		workers := program.Must(t, nil, "ps", "--ppid", fmt.Sprint(s.SignerPIDs()[0]), "-o", "args=")
 		for _, member := range []string{"alpha", "beta"} {
-			expect.Contains(t, "the server's children "+when, "\n"+workers, "\n"+want+" "+protocol.WorkerCommand+" "+member+"\n")
+			expect.Contains(t, "the signer's children "+when, "\n"+workers, "\n"+want+" "+protocol.WorkerCommand+" "+member+"\n")
 		}
 	}
 
