@@ -57,6 +57,7 @@ var notNouns = map[string]string{
 	"ceremony":     "a ceremony is a file that its author keeps",
 	"config":       "there is one configuration, which an administrator writes",
 	"hsm ceilings": "there is one set of them, which is derived from the policies",
+	"names":        "there is one list, and its entries have no details",
 	"recover":      "it is a verb, and its subcommands are single procedures",
 	"notices":      "their channels are in the configuration",
 }

@@ -97,6 +97,7 @@ var arguments = map[string]string{
 	"ssh sign":     "PUB --out -", "ssh login": "--key PUB", "ssh invite": "a.example", "ssh revoke": "7", "ssh retire": "lab",
 	"ssh import-krl": "LIST", "ssh show": "7",
 	"acme provisioner show": "lab", "acme provisioner retire": "lab", "acme eab show": "web",
+	"acme provisioner close": "guests", "acme provisioner open": "former", "names add": "c.lab", "names remove": "b.lab",
 	"enrol show": "network", "workload show": "k8s",
 	"people show": "ada", "service-account show": "ci",
 }
@@ -147,10 +148,12 @@ func answers(t *testing.T, userList quorum.UserList) (id string, out map[string]
 		"issuers/issuing/reports":        `{"entry": 7}`,
 		"acme/orders/x": `{"authorizations": [{"name": {"value": "a.lab"}, "challenges": [{"id": "c", ` +
 			`"type": "http-01"}]}]}`,
-		"sign/keys/document":   `{"name": "document", "hash": "sha256", "formats": ["cms"]}`,
-		"sign/attributes":      `{"approval": false}`,
-		"sealing/keys":         `{"keys": [{"name": "k", "purpose": "sealing", "versions": [{"version": 1}]}]}`,
-		"policies":             `{"policies": []}`,
+		"sign/keys/document": `{"name": "document", "hash": "sha256", "formats": ["cms"]}`,
+		"sign/attributes":    `{"approval": false}`,
+		"sealing/keys":       `{"keys": [{"name": "k", "purpose": "sealing", "versions": [{"version": 1}]}]}`,
+		"policies": `{"policies": [{"kind": "server", "name": "names", "document": {"permit": ["dns:a.lab", "dns:b.lab"]}},
+			{"kind": "provisioner", "name": "guests", "document": {}},
+			{"kind": "provisioner", "name": "former", "document": {"closed": true}}]}`,
 		"policies/profile/web": `{"policies": [{"kind": "profile", "name": "web", "version": 2, "document": ` + aProfile + `}]}`,
 	}
 }

@@ -218,7 +218,7 @@ func keyImportCommand() *cobra.Command {
 	command.CompleteFlag(c, "purpose", command.FixedWords(importPurposes()...))
 	command.CompleteFlag(c, "algorithm", command.FixedWords(requests.KeyAlgorithms...))
 	command.CompleteFlag(c, "hsm", client.HSMNames())
-	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
+	return command.Needs(c, rbac.ReadKeys, rbac.ReadApprovals, rbac.Propose)
 }
 
 func importPurposes() []string {

@@ -165,7 +165,7 @@ func keyCreateCommand() *cobra.Command {
 	command.CompleteFlag(c, "purpose", command.FixedWords(purposeNames()...))
 	command.CompleteFlag(c, "algorithm", command.FixedWords(requests.KeyAlgorithms...))
 	command.CompleteFlag(c, "hsm", client.HSMNames())
-	return command.Needs(c, rbac.ReadApprovals, rbac.Propose)
+	return command.Needs(c, rbac.ReadKeys, rbac.ReadApprovals, rbac.Propose)
 }
 
 func (o *creation) run(c *cobra.Command, args []string) error {
@@ -506,7 +506,7 @@ func keyAdoptCommand() *cobra.Command {
 	command.CompleteFlag(c, "purpose", command.FixedWords(append(purposeNames(), audit.PurposeIssuer.String())...))
 	command.CompleteFlag(c, "algorithm", command.FixedWords(requests.KeyAlgorithms...))
 	command.CompleteFlag(c, "accept", command.FixedWords(protocol.AcceptableWeaknesses...))
-	return command.Needs(c, rbac.ManageHSM, rbac.ReadApprovals, rbac.Propose)
+	return command.Needs(c, rbac.ManageHSM, rbac.ReadKeys, rbac.ReadApprovals, rbac.Propose)
 }
 
 // subjectOf returns the subject Name, DER, of a certificate in a PEM file; none for "".
