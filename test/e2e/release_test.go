@@ -297,7 +297,7 @@ func TestApproversCheckARelease(whole *testing.T) {
 	t.Step("one approval signs the files and the content of archives", func() {
 		vote := s.runAs(0, "rita", "approve", "sign", id, "--file", copies, "--wait")
 		expect.Lacks(t, "the vote of an approver, who cannot read the audit log", vote, "not proved")
-		expect.Contains(t, "the report", s.sign(0, "build-a", command...), "Signed 3 files and 1 inside")
+		expect.Contains(t, "the report", s.sign(0, "build-a", command...), "Signed 5 files and 1 inside packages")
 		expect.Contains(t, "verify", s.Command(7, "verify", dir), "FAILED: "+filepath.Join(dir, "app.zip"))
 		s.Command(0, "verify", dir, "--exclude", "app.zip")
 
@@ -364,7 +364,7 @@ func TestApproversCheckARelease(whole *testing.T) {
 	})
 
 	t.Step("both verifiers accept the approvals, and count the checked hashes", func() {
-		expect.Equal(t, "checked hashes", s.Settled().Hashes.Checked, uint64(6))
+		expect.Equal(t, "checked hashes", s.Settled().Hashes.Checked, uint64(8))
 		s.ExportVerify()
 	})
 
