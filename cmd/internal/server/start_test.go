@@ -72,6 +72,7 @@ func openDev(t *testing.T) *openCA {
 	}
 
 	n.dev = true
+	n.becomeServer()
 	s, err := d.open(t.Context(), n)
 	if err != nil {
 		t.Fatal(err)
