@@ -237,11 +237,11 @@ func TestAttack_WEB_07_EveryRoute(t *testing.T) {
 	}
 }
 
-// The admin token stops working when someone has better access; what it made is not tested here.
+// An admin token that has stopped is refused; what it made is not tested here.
 func TestAdminTokenOver(t *testing.T) {
 	f := NewFixture(t, func(c *Parts) { c.TokenOver = func(context.Context) (bool, error) { return true, nil } })
 	p := WantProblem(t, f.Do(Call{Path: CertsPath}), 401, "unauthorized")
-	expect.Contains(t, "the refusal of the admin token: Detail", p.Detail, "officer who can grant access is enrolled")
+	expect.Contains(t, "the refusal of the admin token: Detail", p.Detail, "replaced by an administrator")
 	expect.Contains(t, "the refusal of the admin token: Detail", p.Detail, "/console/")
 	if status, _ := f.As("role:auditor", Call{Path: CertsPath}); status != 200 {
 		t.Errorf("a service account: status %d, want 200", status)
