@@ -3914,7 +3914,7 @@ components:
             additionalProperties: false
             required: [name, state, summary]
             properties:
-              name: {type: string, description: 'certificates, revocation, keys, restore, access or server.'}
+              name: {type: string, description: 'certificates, revocation, keys, restore, access, server or security.'}
               state: {enum: [ok, warning, broken]}
               summary: {type: string}
         findings: {type: array, description: 'Worst first. Beyond 20 of one check, one stands for the rest.', items: {$ref: '#/components/schemas/Finding'}}
