@@ -215,7 +215,7 @@ func (a *approvedRecovery) tellSigner(ctx context.Context, confirmedLedger strin
 	if !a.isApplied() {
 		decisions = decisions.AfterRecovery(a.decided.Common)
 	}
-	if confirmedLedger == "" {
+	if confirmedLedger == "" && !a.cfg.HasChildSigner() {
 		return decisions.Deliver(ctx, a.cfg)
 	}
 	return decisions.Found(ctx, a.cfg, confirmedLedger, a.approval.SignedApproval.UserList.Digest())

@@ -160,7 +160,7 @@ func (d Decisions) Officers() quorum.UserList { return d.trust.UserLists.Current
 // confirmed without the server. The server's child needs no confirmation, so for it ledger may be "".
 func (d Decisions) Found(ctx context.Context, cfg *config.Config, ledger string, officers [32]byte) error {
 	if ledger == "" && cfg.HasChildSigner() {
-		return d.Deliver(ctx, cfg)
+		ledger = d.Ledger()
 	}
 	if d.Ledger() != ledger || d.Officers().Digest() != officers {
 		return exit.Errorf(exit.Verify, "the database holds another audit log or other officers than those that the signer is to trust")
@@ -170,18 +170,18 @@ func (d Decisions) Found(ctx context.Context, cfg *config.Config, ledger string,
 		return err
 	}
 
+	if cfg.HasChildSigner() {
+		return d.takeOver(ctx, cfg)
+	}
 	return hsmstore.FoundSigner(ctx, cfg.Signer(), d.trust)
 }
 
-// Deliver brings a signer that serves this audit log up to date. A new child signer takes it over, and any other stays as it is. It comes
-// before an operator's ceremony: that would teach the signer the newest user list, after which earlier decisions no longer count.
+// Deliver brings a signer that serves this audit log up to date, and leaves any other as it is. It comes before an operator's ceremony:
+// that would teach the signer the newest user list, after which the decisions of earlier user lists no longer count.
 func (d Decisions) Deliver(ctx context.Context, cfg *config.Config) error {
 	served, err := ServedLedger(cfg)
 	if err != nil {
 		return err
-	}
-	if served == "" && cfg.HasChildSigner() {
-		return d.takeOver(ctx, cfg)
 	}
 	if served != d.Ledger() {
 		return nil
