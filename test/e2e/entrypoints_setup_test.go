@@ -122,6 +122,7 @@ func (c *fullCA) enact(args ...string) {
 }
 
 const fullSettings = `node_id: %[1]s
+features: [acme, signing, encryption, devices, ssh, vault]
 listen: {https: '%[2]s', http: '%[3]s', admin: '%[4]s', programs: '%[5]s', est: '%[6]s', metrics: '%[7]s'}
 ledger: {journal: @DIR@/%[1]s/intents}
 public_url: https://localhost@HTTPS@
