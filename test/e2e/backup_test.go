@@ -185,8 +185,8 @@ func TestBackupAndRestore(whole *testing.T) {
 			}
 		}
 		b, err := os.ReadFile(report)
-		if err != nil || json.Unmarshal(b, &r) != nil || !r.OK || len(r.Keys) != 5 {
-			t.Errorf("reading the report = %v, want it OK, with 5 keys:\n%s", err, b)
+		if err != nil || json.Unmarshal(b, &r) != nil || !r.OK || len(r.Keys) != 6 {
+			t.Errorf("reading the report = %v, want it OK, with 6 keys:\n%s", err, b)
 		}
 		if text := bare(0, append([]string{"backup", "verify", "--manifest", manifest, "--config", config},
 			id...)...); !strings.Contains(text,

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"strings"
 	"testing"
@@ -72,7 +73,7 @@ func dailyWork(t *testing.T, s *site.Site, b *site.Browser, base string) {
 	}
 	b.Do(browse.Open(base+"signing"), browse.Shown(`#main a[href$="`+asked.ID+`"]`),
 		browse.Click(`#main a[href$="`+asked.ID+`"]`), browse.Shown(".words"))
-	if words := b.Text(".words"); !strings.Contains(words, "nobody has checked") {
+	if words := b.Text(".words"); !strings.Contains(words, hex.EncodeToString(sum[:])) {
 		t.Errorf("the request in words: %s", words)
 	}
 	b.Do(browse.Click("#approve"), browse.Shown(`#vote-rows[data-votes="1"]`))

@@ -257,8 +257,8 @@ func TestCrashDuringGenesis(t *testing.T) {
 	}
 
 	keys, err := db.Cluster().Keys(context.Background())
-	if err != nil || len(keys) != 7 {
-		t.Errorf("keys: %d, %v; want 7", len(keys), err)
+	if err != nil || len(keys) != 8 {
+		t.Errorf("keys: %d, %v; want 8", len(keys), err)
 	}
 	if _, err := s.Issue(s.Client(), s.Token(), "after.example.lab"); err != nil {
 		t.Error(err)

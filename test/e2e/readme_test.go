@@ -88,8 +88,8 @@ func TestReadme(t *testing.T) {
 	if s.Read("root.pem") != root {
 		t.Error("the second start has another root")
 	}
-	if keys, err := s.Database().Cluster().Keys(context.Background()); err != nil || len(keys) != 7 {
-		t.Errorf("%d keys after the second start (%v), want the 7 of the first", len(keys), err)
+	if keys, err := s.Database().Cluster().Keys(context.Background()); err != nil || len(keys) != 8 {
+		t.Errorf("%d keys after the second start (%v), want the 8 of the first", len(keys), err)
 	}
 	if rep := s.AuditVerify(); rep.Size < size || rep.Certificates < 5 {
 		t.Errorf("audit after the second start: %+v", rep)
@@ -206,8 +206,8 @@ func TestPrivateKeysAreSensitive(t *testing.T) {
 		out := string(b)
 		keys, sensitive := strings.Count(out, "Private Key Object"),
 			len(regexp.MustCompile(`(?m)^\s*Access:.*\bsensitive\b`).FindAllString(out, -1))
-		if keys != 5 || sensitive != keys { // checkpoint, root, issuing, document, probe
-			t.Errorf("%s: %d private keys, %d of them sensitive; want 5 and 5\n%s", member, keys, sensitive, out)
+		if keys != 6 || sensitive != keys { // checkpoint, root, issuing, document, timestamp, probe
+			t.Errorf("%s: %d private keys, %d of them sensitive; want 6 and 6\n%s", member, keys, sensitive, out)
 		}
 	}
 }
