@@ -177,6 +177,14 @@ func (s *storage) admitLedgerToChild(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
+	// Another node may have written since this one opened the audit log. A signer that is ahead of its server would suspect a rollback.
+	start := &decisions.trust.Start
+	if known := s.ledger.Head().Size; start.Tree.Size > known {
+		if start.Tree, err = audit.TreeAt(ctx, s.db, start.Size, known); err != nil {
+			return err
+		}
+	}
 	return decisions.takeOver(ctx, s.cfg)
 }
 

@@ -12,6 +12,7 @@ import (
 	"chancery/cmd/internal/config"
 	"chancery/hsmstore"
 	"chancery/hsmstore/doctor"
+	"chancery/hsmstore/hsmconfig"
 )
 
 // hsmTokens are the HSM tokens that the configuration names, which is read again each time: that is
@@ -99,6 +100,11 @@ func (t hsmTokens) Doctor(ctx context.Context, name string) (d doctor.Diagnosis,
 	keys, enrolled, err := t.rows(ctx)
 	if err != nil {
 		return d, err
+	}
+
+	// No signer lets the server examine a token. A child signer's server has the PINs itself, and so can do what chancery doctor does.
+	if m.Signer.Folder.IsChild() {
+		m.Signer = &hsmconfig.Signer{ServerFolder: m.Signer.ServerFolder}
 	}
 
 	return Diagnose(ctx, m,
