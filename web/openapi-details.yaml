@@ -3130,7 +3130,7 @@ paths:
         default: {$ref: '#/components/responses/Problem'}
 components:
   securitySchemes:
-    adminToken: {type: http, scheme: bearer, description: 'An API token; in dev, and before an administrator or crypto officer is enrolled, the content of `admin.token`. On the admin listener the client certificate takes its place. Instead of Bearer an officer may sign each request with the CLI key (scheme Officer; the command line does it).'}
+    adminToken: {type: http, scheme: bearer, description: 'An API token; in dev, and in the first days of a CA without an administrator, the content of `admin.token`. On the admin listener the client certificate takes its place. Instead of Bearer an officer may sign each request with the CLI key (scheme Officer; the command line does it).'}
   parameters:
     IncludeRoots: {name: include, in: query, description: 'Also the ML-DSA roots. Without it they come only if there are no others.', schema: {type: string, enum: [post-quantum]}}
     IdempotencyKey: {name: Idempotency-Key, in: header, description: 'Chosen by the client for one request, e.g. a UUID. A repetition with the same key gets the same certificate, for a day.', schema: {type: string, minLength: 1, maxLength: 255}}

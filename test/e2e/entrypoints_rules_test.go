@@ -338,19 +338,23 @@ var readFirstRequester = rule{
 	},
 }
 
+// keyQuota is high because the signing limit that follows from it, three times as much, also counts the uses of the earlier rows.
+const keyQuota = 300
+
 var spendQuotas = rule{
 	apply: func(c *fullCA, _ []*visit) {
+		ofKey := fmt.Sprintf(`{"per_hour": %d}`, keyQuota)
 		c.change(map[string]string{
 			"provisioners/doors": `{"limits": {"orders_per_hour": 1}}`,
 			"enrolments/doors":   `{"scep": {"per_second": 1}}`,
-			"sealing/data":       `{"per_hour": 1}`,
-			"signing/release":    `{"per_hour": 1}`,
-			"signing/digests":    `{"per_hour": 1}`,
+			"sealing/data":       ofKey,
+			"signing/release":    ofKey,
+			"signing/digests":    ofKey,
 		})
 	},
 	again: func(v *visit) (err error) {
-		// The largest quota that no policy sets is a host's 30 renewals.
-		for tries := 0; tries < 40 && err == nil; tries++ {
+		// A new hour may begin just before the quota is spent.
+		for tries := 0; tries <= 2*keyQuota && err == nil; tries++ {
 			err = v.spendQuota()
 		}
 		return err

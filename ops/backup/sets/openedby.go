@@ -14,7 +14,7 @@ func (k Keys) OpenedBy(text string) bool {
 		switch key := identity.(type) {
 		case *age.HybridIdentity:
 			public = key.Recipient().String()
-		case *age.X25519Identity: //nolint:staticcheck // existing recovery keys must keep working
+		case *age.X25519Identity:
 			public = key.Recipient().String()
 		}
 
