@@ -138,7 +138,8 @@ func (s *Site) IssueApproved(csrFile, profile, out string) {
 	s.T.Helper()
 
 	issue := []string{"cert", "issue", "--csr", csrFile, "--profile", profile, "--out", out}
-	id := s.Asked(issue...)
+	said, _, _ := strings.Cut(s.Command(5, issue...), " pending\n")
+	id := said[strings.LastIndexByte(said, '\n')+1:]
 	s.Approve(id)
 	s.Command(0, append(issue, "--request", id)...)
 }
