@@ -45,7 +45,8 @@ func TestInitAsksOnATerminal(whole *testing.T) {
 	})
 	t.Step("the server issues, and writes to the backup folder", func() {
 		mustRun(t, m, logInAsAda+"; chancery cert issue www.lab.internal --out www; chancery backup")
-		expect.Contains(t, "the issuer", mustRun(t, m, "openssl x509 -in www.pem -noout -issuer -nameopt utf8"), "Müller & Söhne Issuing CA")
+		issuer := mustRun(t, m, "openssl x509 -in www.pem -noout -issuer -nameopt utf8")
+		expect.Contains(t, "the issuer", issuer, "Müller & Söhne Issuing CA")
 	})
 	t.Step("status and doctor name the secrets until they are gone", func() {
 		const remedy = "sudo mv /var/lib/chancery-secrets /mnt"

@@ -26,7 +26,6 @@ var ownFiles = map[string]string{
 	"cmd/internal/install/prepare.go":              "the configuration and the secrets of a new CA, as root",
 	"cmd/internal/cli/local/prepare.go":            "the server's credentials, which it moves to the signer",
 	"cmd/internal/cli/local/requestfiles.go":       "nothing: it moves a signed request aside",
-	"cmd/internal/cli/local/sopins.go":             "the signer's folder for SO PINs",
 	"signing/signclient/inside.go":                 "a temporary folder",
 	"signing/signclient/journal.go":                "its journal, in the user's cache",
 }

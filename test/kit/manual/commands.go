@@ -26,7 +26,7 @@ func CheckCommands(t *testing.T, root *cobra.Command) {
 			// Pages may omit the program's name before a group of commands, as in "hsm check".
 			first, _, hasMore := strings.Cut(line, " ")
 			isOpenSSH := first == "ssh" && strings.Contains(line, "@")
-			isMessage := strings.HasPrefix(line, "audit log ")
+			isMessage := strings.HasPrefix(line, "audit log ") || strings.HasPrefix(line, first+"  ") // output aligns values after a label
 			if group := subcommand(root, first); group != nil && group.HasSubCommands() && hasMore && !isOpenSSH && !isMessage {
 				line = root.Name() + " " + line
 			}
