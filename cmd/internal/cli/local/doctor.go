@@ -134,6 +134,7 @@ func (d *doctorFlags) run(c *cobra.Command) error {
 		}
 
 		o := d.options
+		o.NoLogin = o.NoLogin || m.Role == hsmstore.RoleOffline // its PIN is with the officers, as it should be
 		o.Keys = keys
 		o.NewCA = !out.hasCA
 		o.Progress = func(what string) { p.Show("HSM %s: %s", m.Name, what) }
