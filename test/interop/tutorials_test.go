@@ -47,6 +47,7 @@ func TestTutorials(t *testing.T) {
 			var reader manual.Reader
 			follow(t, m, &reader, installation)
 			checkInstalled(t, m)
+			pretendTimeService(t, m)
 			for _, page := range pages {
 				file, section, isSection := strings.Cut(page, "#")
 				if isSection {
@@ -109,6 +110,21 @@ func checkInstalled(t *testing.T, m *machine.Machine) {
 
 	again, _ := m.Run("sudo chancery-softhsm-token alpha")
 	expect.Contains(t, "creating a token again", again, "alpha-pin exists, and a token may need it")
+}
+
+// pretendTimeService lets the server issue timestamps on a machine that shares the host's clock. Its call to adjtimex then succeeds
+// without filling in a status, which reads as synchronized (SystemCallFilter in systemd.exec(5)).
+func pretendTimeService(t *testing.T, m *machine.Machine) {
+	t.Helper()
+
+	// The unit itself must allow the call.
+	mustRun(t, m, `openssl ts -query -data root.pem -sha256 | curl -s -H 'Content-Type: application/timestamp-query' --data-binary @- \
+		-o /dev/null http://ca.lab.internal/tsa`)
+	expect.Lacks(t, "the server's log", mustRun(t, m, "sudo journalctl --unit chancery"), "operation not permitted")
+
+	mustRun(t, m, `sudo mkdir -p /run/systemd/system/chancery.service.d
+		printf '[Service]\nSystemCallFilter=~adjtimex:0\n' | sudo tee /run/systemd/system/chancery.service.d/clock.conf
+		sudo systemctl daemon-reload; sudo systemctl restart chancery`)
 }
 
 // A command is a line, with the lines that continue it and the text that it is given.
