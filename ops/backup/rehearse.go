@@ -122,8 +122,11 @@ func Rehearse(ctx context.Context, token hsmstore.HSMConfig, m *Manifest, file s
 	for _, i := range m.RestoredIssuers {
 		r.Issuers = append(r.Issuers, i.Name)
 	}
-	for _, o := range m.UserLists.Current().Officers {
-		r.Officers = append(r.Officers, o.Name)
+	users := m.UserLists.Current()
+	for _, o := range users.Officers {
+		if users.Votes(o) {
+			r.Officers = append(r.Officers, o.Name)
+		}
 	}
 
 	r.OK = len(checks) > 0 && len(FailedChecks(checks)) == 0 && len(r.Lacking) == 0

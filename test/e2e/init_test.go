@@ -198,6 +198,7 @@ func TestInitBuildsTheSafeCA(whole *testing.T) {
 	t.Step("the first backup can be rehearsed", func() {
 		out := p.local(0, append([]string{"backup", "verify", "--config", p.Config, "--manifest", p.path("manifests")}, ledger...)...)
 		expect.Contains(t, "backup verify", out, "can be fully restored")
+		expect.Contains(t, "backup verify", out, "2 of the officers alice, bob, carol with")
 	})
 
 	for _, manifests := range []string{"manifests", "later"} {
