@@ -1,6 +1,7 @@
 package interop
 
 import (
+	"strings"
 	"testing"
 
 	"chancery/test/kit/expect"
@@ -53,7 +54,7 @@ func TestInitAsksOnATerminal(whole *testing.T) {
 		expect.Contains(t, "status", mustRun(t, m, "chancery status"), remedy)
 		expect.Contains(t, "doctor", mustRun(t, m, "sudo chancery doctor"), remedy)
 
-		mustRun(t, m, remedy)
+		mustRun(t, m, remedy+"; "+strings.ReplaceAll(logInAsAda, "/var/lib/", "/mnt/"))
 		expect.Contains(t, "status", mustRun(t, m, "chancery status"), "no weakness was found")
 		expect.Contains(t, "doctor", mustRun(t, m, "sudo chancery doctor"), "no weakness was found")
 	})

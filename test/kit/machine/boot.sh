@@ -42,5 +42,6 @@ enter /sys/fs/cgroup/systemd name=systemd
 
 mkdir -p /run/systemd/nspawn
 mount -t tmpfs tmpfs /run/systemd/nspawn # it wants a mount of its own
-exec systemd-nspawn --quiet --directory "$root" --machine "$name" --hostname ca \
+# A real machine can read the state of its clock. This one still lacks the capability to set it.
+exec systemd-nspawn --quiet --directory "$root" --machine "$name" --hostname ca --system-call-filter=adjtimex \
 	--private-network --register=no --keep-unit --resolv-conf=off --link-journal=no --boot systemd.unit=basic.target </dev/null
