@@ -87,3 +87,18 @@ func TestInitTakesCorrectedPIN(t *testing.T) {
 	expect.Contains(t, "init", out, "a second HSM")
 	mustRun(t, m, logInAsAda+"; chancery cert issue www.lab.internal --out www")
 }
+
+// With --database postgres, init creates the database on the machine's own server, and protects it.
+func TestInitCreatesTheLocalDatabase(t *testing.T) {
+	tier.Real(t)
+	t.Parallel()
+
+	m := bootWithPackage(t)
+	create := strings.TrimSpace(stepsOf(t, installation)[1].Commands) + " --database postgres"
+	out, _ := m.Run(create)
+	expect.Contains(t, "init without a server", out, "PostgreSQL does not answer")
+
+	mustRun(t, m, `sudo pg_createcluster "$(ls /usr/lib/postgresql | tail -n 1)" ca --port 5432 --start`)
+	expect.Contains(t, "init", mustRun(t, m, create), "protected by the secret in /var/lib/chancery-journal/intents.secret")
+	mustRun(t, m, logInAsAda+"; chancery cert issue www.lab.internal --out www")
+}
