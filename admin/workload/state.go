@@ -144,7 +144,7 @@ func (s *Service) RevokeScope(ctx context.Context, by admin.Principal, scope, re
 
 // checkScope refuses a scope that no token can be in, since its revocation would look like a success.
 func (s *Service) checkScope(ctx context.Context, scope string) error {
-	// Whoever names the admin token means that token too, and not only the short tokens that were made from it.
+	// A caller who names the admin token means that token too, and not only the short tokens that were made from it.
 	if scope == quorum.AdminToken {
 		return refusal.New(refusal.BadProposal, "scope", "revoke the admin token with chancery service-account revoke admin-token")
 	}

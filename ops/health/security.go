@@ -15,7 +15,7 @@ import (
 
 var (
 	// SecretsLeft reports that the folder in which `chancery init` has left the users' keys, the SO PINs and the recovery key is still
-	// on the machine. Whoever controls the machine could approve requests, extract keys and decrypt backups. The server cannot look
+	// on the machine. An intruder on the machine could approve requests, extract keys and decrypt backups. The server cannot look
 	// into home folders, so `sudo chancery doctor` searches those for copies. See docs/operating/install.md.
 	SecretsLeft = &healthcheck.Kind{Name: "secrets-left", Job: healthcheck.Security}
 

@@ -78,7 +78,7 @@ func (p Plan) Tokens() (tokens []Token) {
 		tokens = append(tokens, Token{Name: hsmNames[i], Store: store, Split: p.SplitSOPINs})
 	}
 	if p.OfflineHSM != "" {
-		// Whoever has its SO PIN could set a new user PIN, so that is always split.
+		// Anyone with its SO PIN could set a new user PIN, so that is always split.
 		tokens = append(tokens, Token{Name: offlineHSMName, Store: p.OfflineHSM, Offline: true, Split: true})
 	}
 	if backup != "" {
