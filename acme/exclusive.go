@@ -12,7 +12,7 @@ import (
 	"chancery/ca/san"
 )
 
-// Reservation is the domains and networks of an exclusive provisioner, which open provisioners refuse.
+// Reservation is the domains and networks of an exclusive provisioner, which accounts without an external account key cannot order.
 type Reservation struct {
 	Provisioner string
 	Names       []string
@@ -36,7 +36,7 @@ func (p *Provisioner) checkExclusive() error {
 
 // with returns the provisioner as it serves beside the exclusive provisioners.
 func (p *Provisioner) with(reserved []Reservation) *Provisioner {
-	if len(reserved) == 0 || !p.isOpen() {
+	if len(reserved) == 0 {
 		return p
 	}
 
@@ -45,8 +45,13 @@ func (p *Provisioner) with(reserved []Reservation) *Provisioner {
 	return &limited
 }
 
-// reservedFor returns the exclusive provisioner because of which this provisioner refuses a name, or "".
-func (p *Provisioner) reservedFor(n san.Name) string {
+// reservedFor returns the exclusive provisioner because of which an account may not order a name, or "".
+func (p *Provisioner) reservedFor(a Account, n san.Name) string {
+	// An account can be older than its provisioner's requirement of a key.
+	if hasRequiredKey := p.ExternalAccount && a.Binding != ""; hasRequiredKey {
+		return ""
+	}
+
 	at := slices.IndexFunc(p.reserved, func(r Reservation) bool { return !Names{Deny: r.Names}.permits(n) })
 	if at < 0 {
 		return ""

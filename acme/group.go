@@ -60,7 +60,7 @@ func (p *Provisioner) permits(a Account, n san.Name) bool {
 	if p.Attestation != nil { // the provisioner certifies only devices
 		return false
 	}
-	return p.Names.permits(n) && g.Names.permits(n) && p.reservedFor(n) == ""
+	return p.Names.permits(n) && g.Names.permits(n) && p.reservedFor(a, n) == ""
 }
 
 // preapproved reports whether an account needs no challenge for a name.

@@ -208,9 +208,9 @@ func (pr *prover) parseName(req *request, id Identifier, order []requestedIdenti
 	switch {
 	case p != nil:
 		return n, p
-	case req.dir.reservedFor(n) != "":
+	case req.dir.reservedFor(req.account, n) != "":
 		return n, rejected(fmt.Sprintf("%s is reserved for the directory /acme/%s/directory; ask an administrator for its external "+
-			"account key", n.Value, req.dir.reservedFor(n)))
+			"account key", n.Value, req.dir.reservedFor(req.account, n)))
 	case !req.dir.permits(req.account, n):
 		return n, rejected(fmt.Sprintf("the provisioner %s does not permit this name: %s", req.dir.name, n.Value))
 	case !granted && len(req.dir.challengesFor(n, false)) == 0:

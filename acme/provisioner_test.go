@@ -118,6 +118,24 @@ func TestOpenProvisionersRefuseReservedNames(t *testing.T) {
 	expect.Error(t, "an exclusive provisioner without a key", err, "exclusive needs external_account_required")
 }
 
+func TestAccountWithoutKeyNeverGetsReservedNames(t *testing.T) {
+	t.Parallel()
+
+	h, policies := houseWithPolicies(t)
+	c := h.client()
+	c.key = newKey(t)
+	client := &xacme.Client{Key: c.key, DirectoryURL: h.url + "/acme/directory", HTTPClient: await.Client}
+	account, err := client.Register(t.Context(), &xacme.Account{}, xacme.AcceptTOS)
+	expect.ErrorIs(t, "Register", err, nil)
+	c.kid = account.URI
+
+	policies.put("web", `{"names": {"permit": ["web.corp.lab"]}, "external_account_required": true, "exclusive": true}`)
+	policies.put(acme.DefaultProvisioner, `{"external_account_required": true}`)
+
+	c.post("/acme/new-order", dnsNames("a.web.corp.lab")).wants(t, 400, "rejectedIdentifier")
+	c.post("/acme/new-order", dnsNames("other.corp.lab")).into(t, 201, new(order))
+}
+
 func TestClosedProvisionerRefusesAccountsAndOrders(t *testing.T) {
 	t.Parallel()
 
