@@ -43,7 +43,7 @@ func (l *NameLimits) addDomain(text string) error {
 
 	// People write a domain as a wildcard, or with the root's dot.
 	domain := strings.Trim(strings.TrimPrefix(strings.ToLower(text), "*."), ".")
-	if suffix, icann := publicsuffix.PublicSuffix(domain); icann && suffix == domain {
+	if isShared(domain) {
 		return fmt.Errorf("%s is shared by many organizations; name your own domain below it", domain)
 	}
 
@@ -53,6 +53,26 @@ func (l *NameLimits) addDomain(text string) error {
 		}
 	}
 	return nil
+}
+
+// isShared reports whether a domain is a public suffix, such as com or co.uk. So are some short host names, such as ca and dev.
+func isShared(domain string) bool {
+	suffix, icann := publicsuffix.PublicSuffix(domain)
+	return icann && suffix == domain
+}
+
+// opensSharedDomain reports whether a rule allows the hosts of other organizations.
+func opensSharedDomain(r certprofile.NameRule) bool {
+	return r.Kind == san.DNS && isShared(strings.TrimPrefix(r.Value, "."))
+}
+
+// SharedRule returns a rule that allows a whole public suffix, if the limits have one.
+func (l NameLimits) SharedRule() (rule certprofile.NameRule, has bool) {
+	at := slices.IndexFunc(l.Permit, opensSharedDomain)
+	if at < 0 {
+		return rule, false
+	}
+	return l.Permit[at], true
 }
 
 func (l *NameLimits) add(text string) error {
@@ -66,11 +86,12 @@ func (l *NameLimits) add(text string) error {
 	return nil
 }
 
-// Including returns limits that also allow some DNS names and IP addresses.
+// Including returns limits that also allow some DNS names and IP addresses. A rule covers the subdomains too, so a name that is a public
+// suffix is left out.
 func (l NameLimits) Including(hosts []san.Name) NameLimits {
 	l.Permit = slices.Clone(l.Permit)
 	for _, host := range hosts {
-		if _, isOutside := l.Outside([]san.Name{host}); !isOutside {
+		if _, isOutside := l.Outside([]san.Name{host}); !isOutside || isShared(host.Value) {
 			continue
 		}
 

@@ -59,6 +59,23 @@ func TestIncludingAddsOnlyWhatIsMissing(t *testing.T) {
 	expect.Equal(t, "the rules of a CA that allows any name", len(ca.NameLimits{}.Including(hosts).Permit), 0)
 }
 
+func TestShortHostNameOpensNoTopLevelDomain(t *testing.T) {
+	host := san.Name{Kind: san.DNS, Value: "ca"}
+	limits, err := ca.NameLimitsOf([]string{"lab.internal"})
+	expect.ErrorIs(t, "NameLimitsOf", err, nil)
+
+	limits = limits.Including([]san.Name{host})
+	limits.Admit(host)
+	_, outside := limits.Outside([]san.Name{{Kind: san.DNS, Value: "www.example.ca"}})
+	expect.Equal(t, "whether another organization's host is outside", outside, true)
+	expect.Equal(t, "the advice", ca.CommandToAdd(host), "chancery names add DOMAIN")
+
+	chosen, err := limits.With([]string{"dns:ca"})
+	expect.ErrorIs(t, "With an explicit rule", err, nil)
+	rule, _ := chosen.SharedRule()
+	expect.Equal(t, "SharedRule", rule.String(), "dns:ca")
+}
+
 func TestDomainOfAHost(t *testing.T) {
 	for host, want := range map[string]string{
 		"ca.lab.internal": "lab.internal", "ca.pki.example.com": "pki.example.com", "example.co.uk": "example.co.uk",

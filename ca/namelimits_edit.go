@@ -22,6 +22,9 @@ const AddNamesCommand = "chancery names add"
 // CommandToAdd returns the command that requests a name, with the other names of its domain.
 func CommandToAdd(n san.Name) string {
 	entry := neighbourhoodOf(n)
+	if isShared(entry) {
+		return AddNamesCommand + " DOMAIN"
+	}
 	if _, err := rulesOf(entry); err != nil {
 		entry = string(n.Kind) + ":" + strings.TrimPrefix(n.Value, "*.")
 	}
@@ -141,7 +144,9 @@ func (l *NameLimits) Admit(n san.Name) {
 		if _, isOutside := l.Outside([]san.Name{n}); !isOutside {
 			return
 		}
-		if rules, err := rulesOf(entry); err == nil { // otherwise the request shows the name among those that it would stop
+
+		// Otherwise the request shows the name among those that it would stop.
+		if rules, err := rulesOf(entry); err == nil && !slices.ContainsFunc(rules, opensSharedDomain) {
 			l.addRules(rules)
 		}
 	}

@@ -39,7 +39,7 @@ func TestNameLimitsAreEditedByDomain(t *testing.T) {
 func TestDerivedNameLimitsAllowEachName(t *testing.T) {
 	var limits ca.NameLimits
 	names := []san.Name{
-		{Kind: san.DNS, Value: "a.b.lab.internal"}, {Kind: san.DNS, Value: "*.shop.example.co.uk"}, {Kind: san.DNS, Value: "wiki"},
+		{Kind: san.DNS, Value: "a.b.lab.internal"}, {Kind: san.DNS, Value: "*.shop.example.co.uk"}, {Kind: san.DNS, Value: "intranet"},
 		{Kind: san.IP, Value: "192.0.2.7"}, {Kind: san.Email, Value: "ada@mail.example.org"}, {Kind: san.Device, Value: "LAB-7"},
 		{Kind: san.URI, Value: "spiffe://cluster.local/ns/shop"}, {Kind: san.URI, Value: "urn:plant:line4"},
 		{Kind: san.SID, Value: "S-1-5-21-1-2-3-1104"},

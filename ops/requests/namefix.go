@@ -14,13 +14,21 @@ import (
 	"chancery/internal/phrase"
 )
 
-// NamesUnrestricted reports that the CA certifies any name, including those of other organizations. If it never had the policy
-// `server/names`, the server requests a list that it derives from the valid certificates. See docs/operating/signer.md.
+// NamesUnrestricted reports that the CA certifies the names of other organizations: any name, or a whole top-level domain. If it never had
+// the policy `server/names`, the server requests a list that it derives from the valid certificates. See docs/operating/signer.md.
 var NamesUnrestricted = &healthcheck.Kind{Name: "names-unrestricted", Job: healthcheck.Security}
 
 // NameFixes implements [feature.Fixes] for the policy server/names.
 func (a Policies) NameFixes(ctx context.Context, set *policy.Set) ([]feature.Fix, error) {
-	if len(ca.NameLimitsIn(set).Permit) > 0 {
+	limits := ca.NameLimitsIn(set)
+	if rule, has := limits.SharedRule(); has {
+		return []feature.Fix{{
+			Kind: NamesUnrestricted, Subject: "server/names", Lasting: true,
+			Text:   phrase.Of("This CA certifies every name under %s, which many organizations share", rule.Value),
+			Remedy: phrase.Literal("chancery names remove " + rule.String()),
+		}}, nil
+	}
+	if len(limits.Permit) > 0 {
 		return nil, nil
 	}
 

@@ -36,6 +36,7 @@ type Founding struct {
 	SplitSOPINs    []string // the entries of hsm.members whose SO PINs the officers are to hold in shares
 	Administrators []string // who are invited to create a passkey
 	SettingsFile   string   // goes into the first backup
+	IsDraft        bool     // no service has read that file, so nobody but root has used the database
 }
 
 // Algorithms are those of a new CA's keys. "": P-384, or P-256 if a device lacks it.
@@ -62,7 +63,12 @@ func (s *storage) genesisPlan(ctx context.Context, f Founding) (p *genesisPlan, 
 		return nil, err
 	}
 	if !s.dev {
-		if p.policies, err = firstPolicies(f.Organization, f.Names.Including(s.ownNames())); err != nil {
+		names := f.Names.Including(s.ownNames())
+		if own, isOutside := names.Outside(s.ownNames()); isOutside {
+			return nil, exit.Errorf(exit.Config, "config: the server's name %s is also a top-level domain, and the CA would certify "+
+				"every name below it; use a fully qualified name", own.Value)
+		}
+		if p.policies, err = firstPolicies(f.Organization, names); err != nil {
 			return nil, err
 		}
 	}
