@@ -62,6 +62,8 @@ func TestRemoteDatabaseNeedsVerifiedTLS(t *testing.T) {
 		{"postgres://u@/d?host=a.example,b.example", true, ""},
 		{"postgres://u@localhost,b.example/d", true, ""},
 		{"postgres://u@10.1.2.3/d", true, ""},
+		{"postgres://u:pa?ss@db.example/d", true, ""},
+		{"postgres://u:pa?ss@db.example/d?sslmode=require", false, "db.example"},
 		{"postgres://u@db.example/d?sslmode=verify-full", false, ""},
 		{"postgres://u@db.example/d?sslmode=verify-ca", false, "db.example"},
 		{"postgres://u@db.example/d?sslmode=require", false, "db.example"},

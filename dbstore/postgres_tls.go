@@ -21,7 +21,7 @@ func parseURL(dsn string) (*pgx.ConnConfig, error) {
 	}
 
 	separator := "?"
-	if strings.Contains(dsn, "?") {
+	if _, hasQuery := queryOf(dsn); hasQuery {
 		separator = "&"
 	}
 	return pgx.ParseConfig(strings.TrimRight(dsn, "&") + separator + "sslmode=verify-full")
@@ -29,7 +29,7 @@ func parseURL(dsn string) (*pgx.ConnConfig, error) {
 
 // DefaultsToVerifiedTLS reports whether a database URL names a remote PostgreSQL host and no sslmode.
 func DefaultsToVerifiedTLS(dsn string) bool {
-	_, query, _ := strings.Cut(dsn, "?")
+	query, _ := queryOf(dsn)
 	parameters, _ := url.ParseQuery(query) // a parameter that cannot be read chooses nothing
 	if parameters.Get("sslmode") != "" {
 		return false
@@ -37,6 +37,17 @@ func DefaultsToVerifiedTLS(dsn string) bool {
 
 	c, err := pgx.ParseConfig(dsn)
 	return err == nil && remoteHost(c, func(*tls.Config) bool { return true }) != ""
+}
+
+// queryOf finds the query as libpq and pgx do: a question mark in the password does not begin it.
+func queryOf(dsn string) (query string, found bool) {
+	_, rest, _ := strings.Cut(dsn, "://")
+	if at := strings.IndexAny(rest, "@/"); at >= 0 && rest[at] == '@' {
+		rest = rest[at+1:]
+	}
+
+	_, query, found = strings.Cut(rest, "?")
+	return query, found
 }
 
 // UnverifiedHost returns a remote host for which a database URL chooses a weaker sslmode than verify-full, or "".
