@@ -15,7 +15,7 @@ type Fix struct {
 	Subject string
 	Text    phrase.Phrase // of the finding
 	Remedy  phrase.Phrase // the command, while no request is pending
-	// Lasting is set if the weakness is still reported after the officers have declined the request.
+	// Lasting is set if the weakness is still reported after the officers have rejected the request.
 	Lasting bool
 
 	// Action is the action of the request. If it is "", nothing is requested.

@@ -38,6 +38,10 @@ type refusedFix struct {
 
 func declinedSetting(f *feature.Fix) string { return "declined " + f.Kind.Name + " " + f.Subject }
 
+// outlasts reports whether a weakness is still reported after its request has ended in a state. One user can cancel a request, so that
+// only keeps the server from asking again.
+func outlasts(f *feature.Fix, ending admin.State) bool { return f.Lasting || ending != admin.Rejected }
+
 // findFixes lists the fixes that are not decided, and those that last after a decision.
 func (s *Service) findFixes(ctx context.Context) (needs []Need, _ error) {
 	if s.fixes.List == nil {
@@ -49,13 +53,13 @@ func (s *Service) findFixes(ctx context.Context) (needs []Need, _ error) {
 	}
 
 	for _, f := range all {
-		_, err := s.fixes.Setting(ctx, declinedSetting(&f))
+		ending, err := s.fixes.Setting(ctx, declinedSetting(&f))
 		switch {
 		case errors.Is(err, audit.ErrNotFound):
 			needs = append(needs, Need{Fix: &f, action: f.Action})
 		case err != nil:
 			return nil, fmt.Errorf("reading whether a request was declined: %w", err)
-		case f.Lasting:
+		case outlasts(&f, admin.State(ending)):
 			needs = append(needs, Need{Fix: &f})
 		}
 	}
@@ -85,7 +89,7 @@ func whyWithdrawn(a *admin.Approval) string {
 	return "it is outdated, or no longer needed"
 }
 
-// askForFixes makes the missing requests, and returns the needs without the fixes that officers have just declined.
+// askForFixes makes the missing requests, and returns the needs without the fixes that officers have just rejected.
 func (s *Service) askForFixes(ctx context.Context, needs []Need) ([]Need, error) {
 	pending := 0
 	for _, n := range needs {
@@ -101,11 +105,11 @@ func (s *Service) askForFixes(ctx context.Context, needs []Need) ([]Need, error)
 			continue
 		}
 
-		declined, err := s.noteDeclined(ctx, n)
+		ending, err := s.noteDeclined(ctx, n)
 		if err != nil {
 			return nil, err
 		}
-		if !declined && s.isRunning && pending < maxPendingFixes {
+		if ending == "" && s.isRunning && pending < maxPendingFixes {
 			if err := s.askForFix(ctx, &n); err != nil {
 				return nil, err
 			}
@@ -114,32 +118,33 @@ func (s *Service) askForFixes(ctx context.Context, needs []Need) ([]Need, error)
 		if n.Request != "" {
 			pending++
 		}
-		if !declined || n.Fix.Lasting {
+		if outlasts(n.Fix, ending) {
 			left = append(left, n)
 		}
 	}
 	return left, nil
 }
 
-// noteDeclined reports whether officers have rejected or cancelled the request. It stores that, because lists have only recent requests.
-func (s *Service) noteDeclined(ctx context.Context, n Need) (bool, error) {
+// noteDeclined returns the state of a request that users have rejected or cancelled, or "". It stores the state, because lists have only
+// recent requests.
+func (s *Service) noteDeclined(ctx context.Context, n Need) (admin.State, error) {
 	for _, state := range []admin.State{admin.Rejected, admin.Cancelled} {
 		ended, err := s.own(ctx, state)
 		if err != nil {
-			return false, err
+			return "", err
 		}
 		at := slices.IndexFunc(ended, func(a *admin.Approval) bool { return a.WasDeclined() && n.isFixIn(a) })
 		if at < 0 {
 			continue
 		}
 
-		err = s.fixes.Write(ctx, ca.PutSetting{Name: declinedSetting(n.Fix), Value: []byte(ended[at].ID)})
+		err = s.fixes.Write(ctx, ca.PutSetting{Name: declinedSetting(n.Fix), Value: []byte(state)})
 		if err != nil && !errors.Is(err, audit.ErrExists) {
-			return false, fmt.Errorf("noting that request %s was declined: %w", ended[at].ID, err)
+			return "", fmt.Errorf("noting that request %s was declined: %w", ended[at].ID, err)
 		}
-		return true, nil
+		return state, nil
 	}
-	return false, nil
+	return "", nil
 }
 
 func (s *Service) askForFix(ctx context.Context, n *Need) error {

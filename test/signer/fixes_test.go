@@ -76,6 +76,16 @@ func TestServerRequestsAFixUntilItIsDecided(whole *testing.T) {
 		statusSays("provisioner shop", false)
 	})
 
+	t.Step("one user cannot end a finding by cancelling its request", func() {
+		id := awaitFix(p, "provisioner later ")
+		p.Run(0, "approve", "cancel", id)
+
+		guard("last")
+		awaitFix(p, "provisioner last ")
+		statusSays("chancery policy edit provisioner later", true)
+		expect.Equal(t, "the requests for later", len(pendingFixes(p, "provisioner later ")), 0)
+	})
+
 	t.Step("the list of names is changed with one command, which a refusal names", func() {
 		act(p, "names", "add", "lab.example", "old.example")
 		act(p, "names", "remove", "old.example")
