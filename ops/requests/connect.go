@@ -54,7 +54,10 @@ func (d *Describer) assessConnection(ctx context.Context, v request.Viewer, p co
 	if err != nil {
 		return request.Assessment{}, err
 	}
-	if !p.IsExclusive() || p.Policy == nil {
+
+	sharesKey := p.Key != "" && !slices.Contains(p.Generate, p.Key)
+	affectsOthers := p.IsExclusive() || sharesKey
+	if !affectsOthers || p.Policy == nil {
 		return request.Assessment{}, nil
 	}
 	return d.assessPolicyChange(ctx, v, policy.Parameters{Changes: template.Changes(p)})

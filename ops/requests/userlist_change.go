@@ -86,7 +86,8 @@ func userListDifference(before, after quorum.UserList) request.Description {
 		d.Consequences = append(d.Consequences, phrase.Of("Service accounts created by %s lose access.", phrase.List(left)))
 	}
 	if admintoken.IsReplacedBy(after) && !admintoken.IsReplacedBy(before) {
-		d.Consequences = append(d.Consequences, phrase.Of("In production, the admin token and its service accounts lose access."))
+		d.Consequences = append(d.Consequences,
+			phrase.Of("In production, the admin token and its service accounts lose access; after an upgrade, by its expiry."))
 	}
 	return d
 }
