@@ -368,8 +368,14 @@ func (bs *Bootstrap) SealGenesis(ctx context.Context) error {
 			continue
 		}
 
-		// An HSM without a worker is told when the server next calls this, at its next start, or by its first signed approval.
+		// An offline HSM may stay inactive for years. Any other HSM without a worker is told when the server next calls this, at its
+		// next start, or by its first signed approval.
 		l := m.worker()
+		if l == nil && m.cfg.Role == RoleOffline && !m.cfg.Signer.IsRemote() {
+			if err := sealWithoutWorker(m.cfg.HSM); err != nil {
+				return fmt.Errorf("completing the genesis of HSM %s: %w", m.cfg.Name, err)
+			}
+		}
 		if l == nil {
 			continue
 		}

@@ -69,7 +69,7 @@ func (bs *Bootstrap) BackUp(ctx context.Context, grant *admin.Grant, recipients 
 	audit.Failpoint("genesis-backed-up")
 
 	for _, cfg := range recipients {
-		if err := sealRecipient(cfg); err != nil {
+		if err := sealWithoutWorker(cfg); err != nil {
 			return fmt.Errorf("completing the genesis of backup HSM %s: %w", cfg.Name, err)
 		}
 	}
@@ -134,9 +134,9 @@ func (bs *Bootstrap) wrapToRecipients(ctx context.Context, grant *admin.Grant, s
 	return backUpNewKeys(ctx, grant, recipients, sources, pending)
 }
 
-// sealRecipient makes the ceremonies on a recipient's token require the officers' signed approval from now on. A recipient has no worker
-// that could record that.
-func sealRecipient(cfg HSMConfig) error {
+// sealWithoutWorker makes the ceremonies on a token require the officers' signed approval from now on. A backup HSM and an inactive
+// offline HSM have no worker that could record that.
+func sealWithoutWorker(cfg HSMConfig) error {
 	a, err := statelog.Read(cfg.JournalPath + protocol.StateLogSuffix)
 	if err != nil {
 		return err

@@ -324,7 +324,7 @@ func TestInitContinuesAfterACrashInItsBackup(t *testing.T) {
 	}
 
 	expect.Contains(t, "init without the token", p.local(3, safe[:len(safe)-2]...), "continue with --designate far")
-	expect.Contains(t, "init with other roles", p.local(3, append(slices.Clip(safe), "--role", "bob=signer")...), "other officers, roles")
+	expect.Contains(t, "init with other roles", p.local(3, append(slices.Clip(safe), "--role", "bob=signer")...), "other users, roles")
 	expect.Contains(t, "init with other names", p.local(3, append(slices.Clip(safe), "--domain", "other.lab")...), "other domains")
 	expect.Contains(t, "init", p.local(0, safe...), "Backup HSM    far, tested with 4 keys\n")
 
@@ -376,6 +376,8 @@ func TestInitHandsThePINsToTheOfficers(t *testing.T) {
 	expect.Contains(t, "init", out, "Key root      P-384 on vault\n")
 	expect.Contains(t, "init", out, "split among the officers for alpha, beta, vault\n")
 	expect.Lacks(t, "init", out, "a second HSM")
+	vault := must1(statelog.Read(p.path("journal/hsm-vault.journal.mandates")))
+	expect.Equal(t, "whether ceremonies on the offline HSM need a signed approval", vault.Sealed, true)
 
 	for _, name := range []string{"alpha", "vault"} {
 		conf := []string{"SOFTHSM2_CONF=" + tokenFolder.FindStringSubmatch(p.tokens[name])[1] + "/softhsm2.conf"}
