@@ -40,7 +40,14 @@ func (s *storage) genesis(ctx context.Context, f Founding) (*openCA, error) {
 		return nil, err
 	}
 
-	if err := s.checkSignerAwaitsGenesis(ctx); err != nil {
+	err = s.checkSignerAwaitsGenesis(ctx)
+	if errors.Is(err, errGenesisWasOver) && f.IsDraft { // only the first CRLs, the first backup or the report are missing
+		if _, err := s.readOwnGenesis(ctx, p, f.UserList); err != nil {
+			return nil, err
+		}
+		return s.buildCA(ctx)
+	}
+	if err != nil {
 		return nil, err
 	}
 
@@ -108,7 +115,8 @@ func (s *storage) genesis(ctx context.Context, f Founding) (*openCA, error) {
 }
 
 func (s *storage) recordEndOfGenesis(ctx context.Context) error {
-	if err := s.ledger.Write(ctx, ca.PutSetting{Name: genesisSetting, Value: []byte{1}}); err != nil {
+	err := s.ledger.Write(ctx, ca.PutSetting{Name: genesisSetting, Value: []byte{1}})
+	if err != nil && !errors.Is(err, audit.ErrExists) {
 		return fmt.Errorf("recording the end of genesis: %w", err)
 	}
 	return nil
@@ -139,19 +147,27 @@ func (s *storage) beginGenesis(ctx context.Context, p *genesisPlan, userList quo
 	return g, nil
 }
 
+// readOwnGenesis returns entry 0, unless it was written for another plan.
+func (s *storage) readOwnGenesis(ctx context.Context, p *genesisPlan, userList quorum.UserList) (audit.Leaf, error) {
+	leaf0, err := s.ledger.Leaf(ctx, 0)
+	if err != nil {
+		return leaf0, err
+	}
+	if err := cmp.Or(notRestored(leaf0), p.checkResumed(leaf0), p.checkResumedRecipients(leaf0)); err != nil {
+		return leaf0, err
+	}
+	if was, _ := leaf0.Hash(audit.TagRoster); was != userList.Digest() {
+		return leaf0, exit.Errorf(exit.Config, "the audit log was started with other users, roles or another quorum; continue with those")
+	}
+	return leaf0, nil
+}
+
 // resumeGenesis returns the grant for those acts of entry 0 that a crash has left undone.
 func (s *storage) resumeGenesis(ctx context.Context, p *genesisPlan, userList quorum.UserList) (*admin.Grant, error) {
-	leaf0, err := s.ledger.Leaf(ctx, 0)
+	leaf0, err := s.readOwnGenesis(ctx, p, userList)
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(notRestored(leaf0), p.checkResumed(leaf0), p.checkResumedRecipients(leaf0)); err != nil {
-		return nil, err
-	}
-	if was, _ := leaf0.Hash(audit.TagRoster); was != userList.Digest() {
-		return nil, exit.Errorf(exit.Config, "the audit log was started with other officers, roles or another quorum; continue with those")
-	}
-
 	if err := s.checkResumedSigner(ctx); err != nil {
 		return nil, err
 	}
@@ -282,7 +298,7 @@ func Init(ctx context.Context, cfg *config.Config, o Options, f Founding) (made 
 		if err != nil {
 			return nil, err
 		}
-		if whole {
+		if whole && !f.IsDraft {
 			return nil, exit.Errorf(exit.Config, "the database holds a finished CA; run chancery serve, or name another database")
 		}
 		return s.genesis(ctx, f)

@@ -15,6 +15,7 @@ import (
 	"chancery/ca"
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/config"
+	"chancery/cmd/internal/install"
 	"chancery/cmd/internal/server"
 	"chancery/hsmstore"
 	"chancery/hsmstore/device"
@@ -37,7 +38,7 @@ func (in *initCA) found(c *cobra.Command) error {
 	}
 
 	// 1. Read and check all that the operator has given.
-	f := server.Founding{Algorithms: in.algorithms, BackupTokens: in.backupTokens, SettingsFile: in.file}
+	f := server.Founding{Algorithms: in.algorithms, BackupTokens: in.backupTokens, SettingsFile: in.file, IsDraft: in.file == install.Draft}
 	if f.UserList, f.Administrators, err = in.userList(); err != nil {
 		return err
 	}
