@@ -202,8 +202,21 @@ func PrincipalOf(r quorum.UserList, o quorum.Officer) Principal {
 
 // SelfSufficient reports whether the users can get a request approved without the admin token. Requesters cannot vote, so that takes
 // an administrator who does not vote, or more officers than the quorum.
-func SelfSufficient(r quorum.UserList) bool {
+func SelfSufficient(r quorum.UserList) bool { return canDecideWithout(r) }
+
+// Indispensable returns the users without whom the others would not be [SelfSufficient].
+func Indispensable(r quorum.UserList) (names []string) {
+	for _, o := range r.Officers {
+		if !canDecideWithout(r, o.Name) {
+			names = append(names, o.Name)
+		}
+	}
+	return names
+}
+
+func canDecideWithout(r quorum.UserList, absent ...string) bool {
 	return slices.ContainsFunc(r.Officers, func(o quorum.Officer) bool {
-		return PrincipalOf(r, o).May(rbac.Propose, rbac.Resource{}) && r.CanStillApprove(quorum.OfficerRequester(o.Name), nil)
+		mayAsk := !slices.Contains(absent, o.Name) && PrincipalOf(r, o).May(rbac.Propose, rbac.Resource{})
+		return mayAsk && r.CanStillApprove(quorum.OfficerRequester(o.Name), absent)
 	})
 }

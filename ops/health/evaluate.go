@@ -36,6 +36,7 @@ func Evaluate(f *Facts) *Report {
 		backups.recoveryLosses, backups.restore, backups.archive, backups.recoveryKeys,
 		access.https, access.credentials, access.adminToken, access.policyMistakes, access.endpoints, access.renewals,
 		j.qualifySummaries, security.secretsLeft, security.unusedFeatures, server.signerSecurity, server.signingLimits, server.protection,
+		security.indispensableUsers,
 	} {
 		check()
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit/integrity"
 	"chancery/audit/witness"
 	"chancery/ca"
@@ -109,6 +110,7 @@ type Stored struct {
 	SigningLimits   SigningLimits
 	Chains          Chains
 	AdminToken      admintoken.State
+	Users           quorum.UserList
 
 	HasClassicRecoveryKey bool // see [sets.Keys.HasClassic]
 

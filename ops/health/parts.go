@@ -59,6 +59,7 @@ type Parts struct {
 	Jobs            jobs.Storage
 	ServiceAccounts *admin.ServiceAccounts
 	AdminToken      func(context.Context) (admintoken.State, error)
+	UserLists       func(context.Context) (admin.History, error)
 
 	Disks        []Disk
 	SignerFolder protocol.SignerFolder
@@ -161,6 +162,12 @@ func (p *Parts) Stored(ctx context.Context) (s Stored, err error) {
 	if s.AdminToken, err = p.AdminToken(ctx); err != nil {
 		return s, err
 	}
+
+	users, err := p.UserLists(ctx)
+	if err != nil {
+		return s, fmt.Errorf("reading the list of users: %w", err)
+	}
+	s.Users = users.Current()
 
 	genesis, err := p.Ledger.Leaf(ctx, 0)
 	if err != nil {

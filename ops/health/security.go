@@ -5,7 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	"chancery/admin"
 	"chancery/api"
+	"chancery/api/rbac"
 	"chancery/feature"
 	"chancery/feature/healthcheck"
 	"chancery/hsmstore"
@@ -15,9 +17,13 @@ import (
 
 var (
 	// SecretsLeft reports that the folder in which `chancery init` has left the users' keys, the SO PINs and the recovery key is still
-	// on the machine. An intruder on the machine could approve requests, extract keys and decrypt backups. The server cannot look
-	// into home folders, so `sudo chancery doctor` searches those for copies. See docs/operating/install.md.
+	// on the machine, or at /mnt. An intruder on the machine could approve requests, extract keys and decrypt backups. `sudo chancery
+	// doctor` also searches home folders, /mnt and /media for copies. See docs/operating/install.md.
 	SecretsLeft = &healthcheck.Kind{Name: "secrets-left", Job: healthcheck.Security}
+
+	// UserIndispensable reports that the loss of one user's key would stop all requests for good, including the request that replaces
+	// that user. Nobody votes on their own request. See docs/operating/users.md.
+	UserIndispensable = &healthcheck.Kind{Name: "user-indispensable", Job: healthcheck.Security}
 
 	// FeaturesUnlisted reports that the configuration file has no setting `features`, so that features are on which have never been
 	// used. Each of them answers strangers. See docs/operating/install.md#features.
@@ -41,7 +47,46 @@ func (e securityChecks) secretsLeft() {
 	e.add(healthcheck.Finding{
 		Kind: SecretsLeft, Severity: healthcheck.Warning, Subject: e.Exposure.Secrets,
 		Text:   phrase.Of("The secrets in %s are still on this machine", e.Exposure.Secrets),
-		Remedy: phrase.Of("Move them to removable storage: %s", "sudo mv "+e.Exposure.Secrets+" /mnt"),
+		Remedy: RemoveSecrets([]string{e.Exposure.Secrets}),
+	})
+}
+
+// RemovableStorage is where the manual has the operator mount the storage for secrets.
+const RemovableStorage = "/mnt"
+
+// RemoveSecrets returns the next step towards taking some files or folders off the machine.
+func RemoveSecrets(paths []string) phrase.Phrase {
+	var toMove []string
+	for _, path := range paths {
+		if !strings.HasPrefix(path, RemovableStorage+"/") {
+			toMove = append(toMove, plaintext.ShellQuote(path))
+		}
+	}
+
+	if len(toMove) == 0 {
+		return phrase.Of("If they are on removable storage, unmount and unplug it: %s", "sudo umount "+RemovableStorage)
+	}
+	return phrase.Of("Move them to removable storage: %s", "sudo mv --backup=numbered "+strings.Join(toMove, " ")+" "+RemovableStorage)
+}
+
+func (e securityChecks) indispensableUsers() {
+	names := admin.Indispensable(e.Users)
+
+	// While the admin token is needed, its own finding asks for a further user.
+	if e.Exposure.Dev || e.AdminToken.Needed || len(names) == 0 {
+		return
+	}
+
+	// Either a vote would be missing, or somebody to make the request.
+	role := rbac.Administrator
+	hasNeededVote := func(name string) bool { return !e.Users.CanStillApprove("", []string{name}) }
+	if slices.ContainsFunc(names, hasNeededVote) {
+		role = rbac.CryptoOfficer
+	}
+	e.add(healthcheck.Finding{
+		Kind: UserIndispensable, Severity: healthcheck.Warning, Subject: "users",
+		Text:   phrase.Of("If one of these users loses their key, no request can ever be approved again: %s", strings.Join(names, ", ")),
+		Remedy: phrase.Literal("chancery people add NAME --public-key FILE --role " + string(role)),
 	})
 }
 

@@ -1,8 +1,12 @@
 package health_test
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
+	"chancery/admin/quorum"
+	"chancery/api/rbac"
 	"chancery/feature"
 	"chancery/feature/healthcheck"
 	"chancery/ops/health"
@@ -17,8 +21,43 @@ func TestSecretsOnTheMachineAreAWeakness(t *testing.T) {
 	r := f.report()
 	expect.Equal(t, "the state of security", r.State(healthcheck.Security), healthcheck.Warning)
 	expect.Equal(t, "the summary", r.Summary[healthcheck.Security], "weaknesses: 1")
-	expect.Contains(t, "the remedy", r.Weaknesses()[0].Remedy, "sudo mv /var/lib/chancery-secrets ")
+	expect.Contains(t, "the remedy", r.Weaknesses()[0].Remedy, " /var/lib/chancery-secrets /mnt")
 	expect.Equal(t, "what anonymous callers learn", len(r.Public()), 0)
+
+	f.Exposure.Secrets = "/mnt/chancery-secrets"
+	expect.Contains(t, "the remedy once they have been moved", f.report().Weaknesses()[0].Remedy, "sudo umount /mnt")
+}
+
+func TestUserWhoseLossWouldLockTheCAIsAWeakness(t *testing.T) {
+	usersOf := func(roles ...rbac.Role) quorum.UserList {
+		users := quorum.UserList{Version: 1, Quorum: 2}
+		for i, role := range roles {
+			users.Officers = append(users.Officers,
+				quorum.Officer{Name: fmt.Sprint("user", i), SPKI: []byte{byte(i)}, Roles: []rbac.Assignment{{Role: role}}})
+		}
+		return users
+	}
+
+	const officer, administrator = rbac.CryptoOfficer, rbac.Administrator
+	for _, c := range []struct {
+		name     string
+		users    quorum.UserList
+		wantRole rbac.Role // "": no weakness
+	}{
+		{"three officers", usersOf(officer, officer, officer), administrator},
+		{"two officers and an administrator", usersOf(officer, officer, administrator), officer},
+		{"three officers and an administrator", usersOf(officer, officer, officer, administrator), ""},
+		{"four officers", usersOf(officer, officer, officer, officer), ""},
+	} {
+		f := sound(year)
+		f.Users = c.users
+
+		var role string
+		for _, weakness := range f.report().Weaknesses() {
+			_, role, _ = strings.Cut(weakness.Remedy, "--role ")
+		}
+		expect.Equal(t, "the role to add to "+c.name, rbac.Role(role), c.wantRole)
+	}
 }
 
 func TestFeaturesThatNobodyChoseAreAWeakness(t *testing.T) {

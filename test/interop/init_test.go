@@ -1,6 +1,7 @@
 package interop
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
@@ -50,11 +51,19 @@ func TestInitAsksOnATerminal(whole *testing.T) {
 		expect.Contains(t, "the issuer", issuer, "Müller & Söhne Issuing CA")
 	})
 	t.Step("status and doctor name the secrets until they are gone", func() {
-		const remedy = "sudo mv /var/lib/chancery-secrets /mnt"
-		expect.Contains(t, "status", mustRun(t, m, "chancery status"), remedy)
-		expect.Contains(t, "doctor", mustRun(t, m, "sudo chancery doctor"), remedy)
+		const move = "sudo mv --backup=numbered /var/lib/chancery-secrets /mnt"
+		expect.Contains(t, "status", mustRun(t, m, "chancery status"), move)
+		expect.Contains(t, "doctor", mustRun(t, m, "sudo chancery doctor"), move)
 
-		mustRun(t, m, remedy+"; "+strings.ReplaceAll(logInAsAda, "/var/lib/", "/mnt/"))
+		// Ada keeps her key where neither command looks, as if on her own machine.
+		mustRun(t, m, "cp -r /var/lib/chancery-secrets /tmp; "+strings.ReplaceAll(logInAsAda, "/var/lib/", "/tmp/"))
+		mustRun(t, m, plugInStorage+move)
+
+		const unmount = "sudo umount /mnt"
+		expect.Contains(t, "status", mustRun(t, m, "chancery status"), unmount)
+		expect.Contains(t, "doctor", mustRun(t, m, "sudo chancery doctor"), unmount)
+
+		mustRun(t, m, unmount)
 		expect.Contains(t, "status", mustRun(t, m, "chancery status"), "no weakness was found")
 		expect.Contains(t, "doctor", mustRun(t, m, "sudo chancery doctor"), "no weakness was found")
 	})
@@ -65,6 +74,26 @@ func TestInitAsksOnATerminal(whole *testing.T) {
 		out, _ = m.Run("sudo mv /etc/chancery/chancery.yaml .; " + stepsOf(whole, installation)[1].Commands)
 		expect.Contains(t, "init without the file", out, "this machine has the data of a CA")
 	})
+}
+
+// If init is killed just before it installs the configuration, the CA exists and nobody has seen its fingerprint.
+func TestInitReportsTheCAOfAnInterruptedRun(t *testing.T) {
+	tier.Real(t)
+	t.Parallel()
+
+	m := bootWithPackage(t)
+	create := strings.TrimSpace(stepsOf(t, installation)[1].Commands)
+	mustRun(t, m, "sudo mkdir -p /var/lib/chancery-secrets/ca.txt") // in the way of the first step after the ceremony
+	first, code := m.Run(create)
+	expect.Equal(t, "the exit code of the run that cannot finish", code, 1)
+	mustRun(t, m, "sudo rmdir /var/lib/chancery-secrets/ca.txt")
+
+	other, _ := m.Run(create + " --domain other.internal")
+	expect.Contains(t, "init with other answers", other, "the audit log was started")
+
+	fingerprint := regexp.MustCompile(`Root SHA-256 .*`).FindString(first)
+	expect.Contains(t, "init with the same answers", mustRun(t, m, create), fingerprint+"\n")
+	mustRun(t, m, logInAsAda+"; chancery cert issue www.lab.internal --out www")
 }
 
 // A token that the operator has initialized is named by its URI. After a rejected PIN, the same command continues with the corrected one.

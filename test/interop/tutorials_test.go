@@ -98,9 +98,10 @@ func packageFile(t *testing.T) string {
 func checkInstalled(t *testing.T, m *machine.Machine) {
 	t.Helper()
 
-	// The machine has no time service.
+	// The machine has no time service, and the storage is plugged in again for the tutorials.
 	findings, _ := m.Run(`chancery status --json | jq -c '[.findings[] | select(.check != "clock-unsynchronized") | .text]'`)
-	expect.Equal(t, "the findings after the installation", findings, "[]\n")
+	expect.Equal(t, "the findings after the installation", findings,
+		`["The secrets in /mnt/chancery-secrets are still on this machine"]`+"\n")
 
 	requests, _ := m.Run(`chancery approve list --state done --json | jq '.approvals | length'`)
 	expect.Equal(t, "the approved requests", requests, "0\n")
@@ -135,7 +136,7 @@ var (
 
 // The installation has as many commands as it says, and none is several in one.
 func TestInstallationIsShort(t *testing.T) {
-	page, _, _ := strings.Cut(manual.Read(t, installation), "\n## Issue a certificate\n")
+	page, _, _ := strings.Cut(manual.Read(t, installation), "\n## Log in and issue a certificate\n")
 
 	count := 0
 	for _, step := range manual.Steps(page) {
@@ -182,8 +183,17 @@ func stepsOf(t *testing.T, page string) []manual.Step {
 	if page == installation {
 		steps[0].Commands = namedBlock(t, downloadPage, "package-file")
 	}
+
+	for i, step := range steps {
+		if page == installation && strings.Contains(step.Commands, " /mnt") {
+			steps[i].Commands = plugInStorage + step.Commands
+		}
+	}
 	return steps
 }
+
+// plugInStorage gives a machine the removable storage that the installation asks for.
+const plugInStorage = "mountpoint -q /mnt || { sudo mkdir -p /srv/removable; sudo mount --bind /srv/removable /mnt; }\n"
 
 // namedBlock returns the commands of a code block that begins with "```sh NAME".
 func namedBlock(t *testing.T, page, name string) string {

@@ -16,7 +16,7 @@ import (
 )
 
 // UsualPlaces are the folders in which people leave secrets.
-var UsualPlaces = []string{"/root", "/home", filepath.Dir(config.InstalledFile)}
+var UsualPlaces = []string{"/root", "/home", "/mnt", "/media", filepath.Dir(config.InstalledFile)}
 
 // The bounds of the search. A home folder can have millions of files.
 const (

@@ -25,7 +25,7 @@ func (s *servingCA) newHealth() healthViews {
 		Ledger: s.ledger, Sweeper: s.sweeper, HSM: s.hsm, Authority: s.authority, Publisher: s.crls, Policies: s.policies,
 		Copies: s.outbound.copies, Uploads: s.outbound.publish, Keyless: s.keyless, Endpoints: s.endpoints,
 		SigningLimits: s.signingLimits(), SignerFolder: s.cfg.SignerFolder(),
-		AdminToken: s.adminToken.State, RecoveryKeys: s.cfg.Backup.Keys,
+		AdminToken: s.adminToken.State, UserLists: s.approvals.UserLists, RecoveryKeys: s.cfg.Backup.Keys,
 		Chains: &health.ChainSurvey{Revoker: s.revoker, Credentials: s.credentials, Inventory: s.authority.Inventory},
 		Rows:   s.db.CA(), Quotas: s.db.Uses(), Entries: s.db, Jobs: s.db.Jobs(), ServiceAccounts: s.serviceAccounts,
 		Disks: disksOf(s.cfg, s.on), BackupDir: s.cfg.ManifestDir(), UnwrittenBackup: &s.unwrittenBackup,

@@ -6,6 +6,7 @@ import (
 	"encoding/json/v2"
 	"fmt"
 	"os"
+	"path/filepath"
 	"sync"
 
 	"chancery/api"
@@ -67,8 +68,11 @@ func (n *node) exposure() (e health.Exposure) {
 		return health.Exposure{Dev: true}
 	}
 
-	if _, err := os.Lstat(config.SecretsFolder); err == nil {
-		e.Secrets = config.SecretsFolder
+	moved := filepath.Join(health.RemovableStorage, filepath.Base(config.SecretsFolder))
+	for _, folder := range []string{moved, config.SecretsFolder} {
+		if _, err := os.Lstat(folder); err == nil {
+			e.Secrets = folder
+		}
 	}
 	if n.cfg.Features == nil {
 		e.UnlistedFile = n.settings[0]

@@ -30,7 +30,11 @@ func (c *check) adminToken() {
 	add(&c.After, len(names) > 0, "These service accounts stop with the admin token: %s. Transfer each with "+
 		"chancery service-account adopt NAME", strings.Join(slices.Compact(names), ", "))
 
-	add(&c.After, !admin.SelfSufficient(users), "Add an administrator who does not vote, with "+
-		"chancery people add NAME --public-key FILE --role administrator. The admin token cannot expire until then")
+	const addAdministrator = "Add an administrator who does not vote, with " +
+		"chancery people add NAME --public-key FILE --role administrator. "
+	isNeeded := !admin.SelfSufficient(users)
+	add(&c.After, isNeeded, addAdministrator+"The admin token cannot expire until then")
+	add(&c.After, !isNeeded && len(admin.Indispensable(users)) > 0,
+		addAdministrator+"Without the admin token, one lost key would otherwise block all approvals")
 	add(&c.After, true, "Once nothing depends on the admin token, run %s", admintoken.RevokeCommand)
 }

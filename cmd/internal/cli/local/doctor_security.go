@@ -43,21 +43,22 @@ func checkSecurity(ctx context.Context, cfg *config.Config, leftovers install.Le
 	}
 
 	// The server's finding may be a minute old, and the operator has just moved the folder.
+	files := leftovers.Of(currentUsers(ctx, cfg))
 	for _, f := range found {
-		if _, err := os.Lstat(f.Subject); f.Check != health.SecretsLeft.Name || err == nil {
-			s.Weaknesses = append(s.Weaknesses, f)
+		if f.Check == health.SecretsLeft.Name {
+			if _, err := os.Lstat(f.Subject); err != nil {
+				continue
+			}
+			files = slices.DeleteFunc(files, func(path string) bool { return strings.HasPrefix(path, f.Subject+"/") })
 		}
+		s.Weaknesses = append(s.Weaknesses, f)
 	}
 
-	var files []string
-	for _, path := range leftovers.Of(currentUsers(ctx, cfg)) {
-		files = append(files, plaintext.ShellQuote(path))
-	}
 	if len(files) > 0 {
 		s.Weaknesses = append(s.Weaknesses, api.Finding{
 			Job: string(healthcheck.Security), Check: health.SecretsLeft.Name, Severity: healthcheck.Warning.String(),
-			Text:   "Users' keys, SO PINs or a recovery key of this CA are on this machine",
-			Remedy: "Move them to removable storage: sudo mv --backup=numbered " + strings.Join(files, " ") + " /mnt",
+			Text:   "Users' keys, SO PINs or a recovery key of this CA are on this machine: " + strings.Join(files, ", "),
+			Remedy: health.RemoveSecrets(files).String(),
 		})
 	}
 	return s

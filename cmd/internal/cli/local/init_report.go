@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/ca/certprofile"
 	"chancery/ca/san"
@@ -176,8 +177,13 @@ func lacks(cfg *config.Config, userList quorum.UserList, made server.Created) (l
 	if len(cfg.Backup.To) == 0 && !cfg.Backup.External {
 		lacks = append(lacks, "daily backups of its database: see chancery backup --help")
 	}
-	if len(userList.ShareHolders()) == userList.Quorum {
+
+	switch {
+	case len(userList.ShareHolders()) == userList.Quorum:
 		lacks = append(lacks, "a spare officer, so one lost key blocks all approvals: chancery people add NAME --role crypto-officer")
+	case len(admin.Indispensable(userList)) > 0:
+		lacks = append(lacks, "an administrator who does not vote, so one lost key blocks all approvals once the admin token has expired: "+
+			"chancery people add NAME --role administrator")
 	}
 	return lacks
 }
