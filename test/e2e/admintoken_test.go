@@ -117,7 +117,7 @@ func TestCASurvivesTheLossOfAnyOnePerson(t *testing.T) {
 	// The administrator is lost. The officers alone remove her, and appoint another.
 	p.decide("bob", "alice", "carol", "people", "remove", "ada")
 	p.Run(4, "whoami")
-	expect.Contains(t, "a removal that leaves nobody to ask", p.as("alice", 2, "people", "remove", "carol"), "could be approved afterwards")
+	expect.Contains(t, "a removal that leaves nobody to ask", p.as("alice", 1, "people", "remove", "carol"), "could be approved afterwards")
 	p.decide("carol", "alice", "bob", "people", "add", "dan", "--public-key", p.newKey("dan"), "--role", "administrator")
 
 	// An officer is lost. The administrator asks the other two for a replacement.

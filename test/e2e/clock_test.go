@@ -3,6 +3,7 @@ package e2e
 import (
 	"crypto/tls"
 	"encoding/binary"
+	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -94,7 +95,18 @@ func TestClockSetRight(t *testing.T) {
 	set(0)
 	s := site.New(t)
 	s.Alarms = true
-	s.Env = []string{"LD_PRELOAD=" + preloaded(t, wrongClock), "CLOCK_FILE=" + file}
+	library := preloaded(t, wrongClock)
+	s.Env = []string{"LD_PRELOAD=" + library, "CLOCK_FILE=" + file}
+
+	// The signer's workers share the machine's clock, but not the server's environment.
+	members := "hsm:\n  members:\n"
+	for _, name := range []string{"alpha", "beta"} {
+		members += fmt.Sprintf("    - {name: %s, module: %s, token: chancery-dev-%[1]s,\n"+
+			"       pin: 'file:%[3]s/pin', so_pin: 'file:%[3]s/so-pin',\n"+
+			"       env: {SOFTHSM2_CONF: %[3]s/softhsm2.conf, LD_PRELOAD: %[4]s, CLOCK_FILE: %[5]s}}\n",
+			name, site.SoftHSMModule, filepath.Join(s.Dir, "hsm", name), library, file)
+	}
+	s.Overlay(members)
 	s.Start()
 	token := s.Token()
 

@@ -291,11 +291,11 @@ func erasesSingleNotes(s *site.KMS, app site.KMSClient) {
 	}
 }
 
-// spendsQuota has many callers at once use up the three uses an hour that a key has.
-func spendsQuota(s *site.KMS, app site.KMSClient, key string) {
+// spendsQuota has many callers at once use up the uses an hour that a key has.
+func spendsQuota(s *site.KMS, app site.KMSClient, key string, quota int) {
 	var allowed atomic.Int64
 	hour := time.Now().UTC().Hour()
-	_, err := site.Concurrently(8, 16, func() error {
+	_, err := site.Concurrently(8, quota+16, func() error {
 		got, err := app.Send("Encrypt", site.ButWith(site.ToEncrypt, "KeyId", "alias/"+key))
 		if got.Type == "ThrottlingException" {
 			return nil
@@ -303,8 +303,8 @@ func spendsQuota(s *site.KMS, app site.KMSClient, key string) {
 		allowed.Add(1)
 		return err
 	})
-	if s.Check(err); allowed.Load() != 3 && hour == time.Now().UTC().Hour() {
-		s.T.Errorf("%d uses under a quota of 3", allowed.Load())
+	if s.Check(err); allowed.Load() != int64(quota) && hour == time.Now().UTC().Hour() {
+		s.T.Errorf("%d uses under a quota of %d", allowed.Load(), quota)
 	}
 }
 
@@ -360,7 +360,7 @@ func rotatesAndRetires(s *site.KMS, app, backup site.KMSClient) {
 	app.Fails("KMSInvalidState", "Decrypt", site.ToDecrypt(old))
 	app.Fails("AccessDenied", "Encrypt", site.ButWith(site.ToEncrypt, "EncryptionContext", members{"customer": "joan"}))
 	backup.Fails("AccessDenied", "Encrypt", site.ToEncrypt)
-	spendsQuota(s, app, "other")
+	spendsQuota(s, app, "other", 3)
 }
 
 // On PostgreSQL: a key seals once it is backed up, and nothing while the database is away. What it sealed opens at another site.
@@ -398,8 +398,10 @@ func TestEncryptionSurvives(t *testing.T) {
 		!strings.Contains(s.Command(0, "encryption", "pending", "orders"), events[0].Ciphertext) {
 		t.Errorf("the history is %+v, want one event, whose ciphertext is listed as pending", events)
 	}
-	s.PutInForce(map[string]string{"sealing/orders": `{"per_hour": 3}`})
-	spendsQuota(s, app, "orders")
+
+	// The signing limit that follows from a quota also counts the uses above.
+	s.PutInForce(map[string]string{"sealing/orders": `{"per_hour": 300}`})
+	spendsQuota(s, app, "orders", 300)
 	s.Stop()
 	ledger := s.AuditVerify().Ledger
 

@@ -87,7 +87,7 @@ func TestHealth(test *testing.T) {
 
 	t.Step("a disabled issuing key breaks issuance, and the node stays in service", func() {
 		s.Command(0, "key", "disable", "issuing", "--reason", "test")
-		wantFindings(1, "issuer-stopped issuing", "crl-old issuing.crl", "key-certificate document")
+		wantFindings(1, "issuer-stopped issuing", "crl-old issuing.crl", "key-certificate document", "key-certificate timestamp")
 		if text := s.Command(1, "status"); !strings.Contains(text, "fix: chancery key enable issuing") ||
 			!strings.Contains(text, "provisioner default") {
 			t.Errorf("status must name the provisioner and the fix: %s", text)

@@ -100,8 +100,8 @@ func behind(c *site.Counted, member, key string) {
 		c.T.Fatalf("pkcs11-tool: %v\n%s", err, out)
 	}
 
-	if b, err := os.ReadFile(sig); err != nil || len(b) != 64 {
-		c.T.Fatalf("no signature: %v", err)
+	if b, err := os.ReadFile(sig); err != nil || len(b) != 96 { // r and s of P-384
+		c.T.Fatalf("the signature has %d bytes: %v", len(b), err)
 	}
 }
 
