@@ -208,6 +208,15 @@ func TestDoctorBrokenSetups(t *testing.T) {
 	}
 }
 
+func TestDoctorDoesNotAdviseGivingTheServerAMissingPIN(t *testing.T) {
+	t.Parallel()
+	x := newExamination(t)
+	x.m.PIN = hsmconfig.FileSecret("/nowhere/pin")
+
+	s, _ := doctor.Diagnose(t.Context(), x.m, x.o).Trouble()
+	expect.Contains(t, "the advice", s.Next, "not owned by the server's user, then sudo chancery doctor")
+}
+
 // A healthy member is healthy, with and without its keys and its PIN; nothing is changed.
 func TestDoctorHealthy(t *testing.T) {
 	tier.Journey(t)

@@ -185,8 +185,9 @@ func examine(ctx context.Context, m hsmconfig.HSM, o Options, t task) (d Diagnos
 
 	first := slices.IndexFunc(e.Steps, protocol.Step.Failed)
 	e.OK = first < 0
-	if !e.OK && e.Steps[first].Code == "NO_PIN" {
-		e.correctAdviceOnPIN(&e.Steps[first], inShares, m.Signer != nil)
+	if !e.OK && e.Steps[first].Code == "NO_PIN" && inShares {
+		e.Steps[first].Cause = "an offline HSM has no PIN on this machine"
+		e.advise(&e.Steps[first], protocol.NextDoctor+" --no-login")
 	}
 
 	// What the module wrote to stderr often explains a failed step. It is complete only once the child has exited. After a
@@ -199,18 +200,6 @@ func examine(ctx context.Context, m hsmconfig.HSM, o Options, t task) (d Diagnos
 	}
 
 	return e.Diagnosis, e.facts
-}
-
-// correctAdviceOnPIN rewrites the step of a missing PIN that must not be given to the server's user, as the child has advised.
-func (e *examination) correctAdviceOnPIN(s *protocol.Step, inShares, behindSigner bool) {
-	switch {
-	case inShares:
-		s.Cause = "an offline HSM has no PIN on this machine"
-		e.advise(s, protocol.NextDoctor+" --no-login")
-	case behindSigner:
-		e.advise(s, "put the PIN in the file that pin: of HSM MEMBER names, with mode 0600 and not owned by the server's "+
-			"user, then sudo "+protocol.NextDoctor)
-	}
 }
 
 // examination is the parent's view of a child process that is examining an HSM.

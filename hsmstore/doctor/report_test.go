@@ -206,14 +206,6 @@ func TestProfileRulesOutNoCopiesThatWereNotTried(t *testing.T) {
 	expect.Equal(t, "whyNoCopies", q.whyNoCopies(""), "")
 }
 
-func TestAdviceOnAMissingPINFitsTheInstallation(t *testing.T) {
-	for want, c := range map[string]struct{ inShares, behindSigner bool }{"--no-login": {true, true}, "sudo": {false, true}} {
-		var step protocol.Step
-		new(examination).correctAdviceOnPIN(&step, c.inShares, c.behindSigner)
-		expect.Contains(t, "the advice", step.Next, want)
-	}
-}
-
 func TestProcessThatCannotStartIsReportedByEachTest(t *testing.T) {
 	m := hsmconfig.HSM{Name: "alpha", Env: []string{"A=\x00"}}
 	trouble, _ := Diagnose(t.Context(), m, Options{}).Trouble()

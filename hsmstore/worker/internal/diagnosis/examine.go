@@ -458,7 +458,7 @@ func (e *examiner) login(may bool) bool {
 	e.begin("login", "C_Login")
 	if e.req.NoPIN != "" {
 		e.fail("NO_PIN", "the file or variable that pin: names is missing or not readable by this user",
-			"give the server's user access to the source that pin: of HSM MEMBER names (a file of mode 0600), then run as that user: "+
+			"put the PIN in the file that pin: of HSM MEMBER names, with mode 0600 and not owned by the server's user, then sudo "+
 				protocol.NextDoctor, "the PIN was not tried: %s", e.req.NoPIN)
 		return false
 	}
