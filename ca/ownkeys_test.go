@@ -7,7 +7,7 @@ import (
 	"chancery/ca"
 	"chancery/ca/revocation"
 	"chancery/hsmstore"
-	"chancery/hsmstore/softhsm"
+	"chancery/hsmstore/softhsm/softhsmtest"
 	"chancery/test/kit/catest"
 	"chancery/test/kit/expect"
 )
@@ -38,8 +38,7 @@ func nodeWithLostRecords(t *testing.T, h *catest.CA, records []hsmstore.KeyRecor
 		records[i].Members = nil
 	}
 
-	token := must(softhsm.WriteConfig(t.TempDir(), "empty"))
-	expect.ErrorIs(t, "InitToken", softhsm.InitToken(t.Context(), token, token.TokenLabel), nil)
+	token := must(softhsmtest.New(t.Context(), t.TempDir(), "empty"))
 	store := must(hsmstore.Open(t.Context(), hsmstore.Config{
 		HSMs: []hsmstore.HSMConfig{token}, Keys: records, Ledger: h.Ledger, Log: slog.New(slog.DiscardHandler),
 	}))

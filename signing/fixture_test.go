@@ -27,6 +27,7 @@ import (
 	"chancery/formats"
 	"chancery/hsmstore"
 	"chancery/hsmstore/softhsm"
+	"chancery/hsmstore/softhsm/softhsmtest"
 	"chancery/hsmstore/worker"
 	"chancery/signing"
 	"chancery/test/kit/tier"
@@ -102,7 +103,7 @@ func build(ctx context.Context, module string, more ...hsmstore.KeySpec) (_ *fix
 	}
 
 	undo = append(undo, func() { os.RemoveAll(h.dir) })
-	member, err := softhsm.WriteConfig(h.dir, "m1")
+	member, err := softhsmtest.Configure(h.dir, "m1")
 	if err != nil {
 		return nil, err
 	}

@@ -23,7 +23,7 @@ import (
 	"chancery/dbstore/tables"
 	"chancery/enrol/devices"
 	"chancery/hsmstore"
-	"chancery/hsmstore/softhsm"
+	"chancery/hsmstore/softhsm/softhsmtest"
 	"chancery/hsmstore/worker"
 	"chancery/sshca"
 	"chancery/test/fake/stub"
@@ -74,8 +74,7 @@ var sharedBackend = sync.OnceValue(func() (b backend) {
 	b.ledger = must(audit.Open(ctx, b.db, audit.Options{Node: "n1", Log: log}))
 	cleanups = append(cleanups, func() { b.db.Close() }, catest.Background(b.ledger.Run))
 
-	token := must(softhsm.WriteConfig(dir, "m1"))
-	check(softhsm.InitToken(ctx, token, token.TokenLabel))
+	token := must(softhsmtest.New(ctx, dir, "m1"))
 	config := hsmstore.Config{HSMs: []hsmstore.HSMConfig{token}, Ledger: b.ledger, Log: log, SignTimeout: await.Patience}
 	b.hsm = must(hsmstore.Open(ctx, config))
 	cleanups = append(cleanups, func() { b.hsm.Close() })

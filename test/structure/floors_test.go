@@ -76,6 +76,7 @@ var only = []struct{ imported, by, why string }{
 	{"chancery/hsmstore/internal/officertest", "", "it is for tests"},
 	{"chancery/hsmstore/internal/scripttest", "", "it is for tests"},
 	{"chancery/hsmstore/internal/storetest", "", "it is for tests"},
+	{"chancery/hsmstore/softhsm/softhsmtest", "hsmstore/internal/storetest", "it is for tests"},
 	{"chancery/cmd/internal/cli/internal/clitest", "", "it is for tests"},
 	{"chancery/test", "", "it is for tests"},
 	{"gorm.io", "dbstore", "all SQL is in one room"},

@@ -30,7 +30,7 @@ import (
 	"chancery/dbstore/tables"
 	"chancery/hsmstore"
 	"chancery/hsmstore/journal"
-	"chancery/hsmstore/softhsm"
+	"chancery/hsmstore/softhsm/softhsmtest"
 	"chancery/internal/refusal"
 	"chancery/test/kit/await"
 	"chancery/test/kit/tier"
@@ -171,11 +171,8 @@ func build(ctx context.Context) (h *CA, err error) {
 	undo = append(undo, func() { os.RemoveAll(h.Dir) })
 	log := slog.New(slog.DiscardHandler)
 	for _, name := range []string{"m1", "m2"} {
-		m, err := softhsm.WriteConfig(h.Dir, name)
+		m, err := softhsmtest.New(ctx, h.Dir, name)
 		if err != nil {
-			return nil, err
-		}
-		if err := softhsm.InitToken(ctx, m, m.TokenLabel); err != nil {
 			return nil, err
 		}
 		h.HSMs = append(h.HSMs, m)

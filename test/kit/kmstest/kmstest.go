@@ -17,7 +17,7 @@ import (
 	"chancery/audit"
 	"chancery/dbstore/tables"
 	"chancery/hsmstore"
-	"chancery/hsmstore/softhsm"
+	"chancery/hsmstore/softhsm/softhsmtest"
 	"chancery/kms"
 	"chancery/test/fake/stub"
 	"chancery/test/kit/await"
@@ -67,9 +67,8 @@ func New(t testing.TB, keys ...hsmstore.KeySpec) *Fixture {
 	t.Helper()
 	tier.Real(t)
 	ctx, dir := t.Context(), t.TempDir()
-	member, err := softhsm.WriteConfig(dir, "m1")
+	member, err := softhsmtest.New(ctx, dir, "m1")
 	check(t, err)
-	check(t, softhsm.InitToken(ctx, member, member.TokenLabel))
 
 	f := &Fixture{dir: dir}
 	f.SetPolicies()
@@ -120,9 +119,8 @@ func (f *Fixture) WithKeyRecords(t testing.TB, edit func(*hsmstore.KeyRecord)) *
 		edit(&records[i])
 	}
 
-	token, err := softhsm.WriteConfig(t.TempDir(), "m2")
+	token, err := softhsmtest.New(t.Context(), t.TempDir(), "m2")
 	check(t, err)
-	check(t, softhsm.InitToken(t.Context(), token, token.TokenLabel))
 	hsm, err := hsmstore.Open(t.Context(),
 		hsmstore.Config{HSMs: []hsmstore.HSMConfig{token}, Keys: records, Ledger: f.ledger, Log: discard})
 	check(t, err)
