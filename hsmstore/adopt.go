@@ -58,7 +58,7 @@ func (lc *Lifecycle) InspectKey(ctx context.Context, hsm string, ckaID []byte, l
 //
 // The report is complete even with an error. Errors wrap quorum.ErrNotGranted, audit.ErrExists, ErrNoKey, ErrUnavailable, ErrWeak.
 //
-// No ceremony process checks the grant again. The server checks it, a separate signer does too, and "audit verify" does later.
+// No ceremony process checks the grant again. The server checks it, the signer does too, and "audit verify" does later.
 func (lc *Lifecycle) Adopt(ctx context.Context, grant *admin.Grant, spec AdoptSpec) (AdoptReport, error) {
 	unlock, err := lc.coordinator.lock(ctx, lockTimeout(grant))
 	if err != nil {

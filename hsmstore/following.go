@@ -46,7 +46,7 @@ func (s *Store) keepSignerFollowing(ctx context.Context) {
 	}
 }
 
-// addSignerReport adds the signer's report to an entry of counts, if there is a signer and it answers.
+// addSignerReport adds the signer's report to an entry of counts, if this is the server and the signer answers.
 func (s *Store) addSignerReport(ctx context.Context, f *audit.Fields) {
 	signer := s.cluster.approvals.Signer
 	if !signer.IsRemote() {

@@ -40,7 +40,7 @@ type ImportTerms struct {
 	Mechanisms  []string  `json:"mechanisms"`
 	Expires     time.Time `json:"expires"`
 
-	Endorsement *protocol.Endorsement `json:"endorsement,omitempty"` // of WrappingKey, if there is a signer
+	Endorsement *protocol.Endorsement `json:"endorsement,omitempty"` // of WrappingKey; nil in an operator's command
 }
 
 // openImport is the session that waits for its blob and for the officers.

@@ -26,7 +26,7 @@ type signJob struct {
 	contents       [][]byte  // the contents that travel with the messages, in their order; see [keyuse.Enclose]
 	signedApproval []byte    // the signed approval that travels with message; nil: none
 	evidence       []byte    // evidence that the key's witnesses have seen the intent; nil: the key has no witnesses
-	checked        time.Time // when the job passed the server's check of the signing limits; zero unless a signer checks it again
+	checked        time.Time // when the job passed the server's check of the signing limits; zero in an operator's command
 	onlyOn         *hsm      // the HSM that must sign; nil: any HSM that holds the key
 	maxAttempts    uint8
 	exempt         keyuse.Kind // keyuse.KindCheckpoint or keyuse.KindProbe, which need no intent; otherwise 0

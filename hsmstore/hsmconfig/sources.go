@@ -13,7 +13,7 @@ import (
 // LoadCredential=chancery:FOLDER.
 type Credentials string
 
-// The folders of the two services. With a signer, the PINs are in its folder alone.
+// The folders of the two services. With a separate signer, the PINs are in its folder alone.
 const (
 	ServerCredentials Credentials = "/etc/chancery/credentials"
 	SignerCredentials Credentials = "/etc/chancery/pins"

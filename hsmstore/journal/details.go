@@ -11,8 +11,8 @@ import (
 	"chancery/audit/logformat"
 )
 
-// Behind a signer, records of [KindDetails] precede each record of [KindIntent], and say what was signed. They have the text of
-// [Details.Records] in place of key, sha256 and number, and More is how many of those bytes they use. Earlier versions skip them.
+// Records of [KindDetails] precede each record of [KindIntent], and say what was signed. They have the text of [Details.Records] in place
+// of key, sha256 and number, and More is how many of those bytes they use. Earlier versions skip them.
 
 const detailsPerRecord = 32 + 32 + 8
 
@@ -70,7 +70,7 @@ func parseDetails(text []byte) (d Details) {
 	return d
 }
 
-// Use is one request under an intent. Its details are zero if an earlier version has recorded it, or a worker without a separate signer.
+// Use is one request under an intent. Its details are zero if an earlier version has recorded it without them.
 type Use struct {
 	Details
 	HSM    string `json:"hsm"`

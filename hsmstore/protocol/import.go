@@ -19,7 +19,7 @@ type ImportPair struct {
 	Hash       string   `json:"hash"` // of OAEP and MGF1
 	Mechanisms []string `json:"mechanisms"`
 
-	Endorsement *Endorsement `json:"endorsement,omitempty"` // of SPKI, if there is a signer
+	Endorsement *Endorsement `json:"endorsement,omitempty"` // of SPKI; nil in an operator's command
 }
 
 // HashSize returns the size of the OAEP hash in bytes.

@@ -13,7 +13,7 @@ import (
 )
 
 // Setup is what a child process is told by the process that starts it, before the first frame: which token it serves, and where its files
-// are. Behind a signer, the signer takes all of it from its own configuration file, and no message of the server can change it.
+// are. For the server's processes, the signer takes all of it from the configuration file, and no message of the server can change it.
 type Setup struct {
 	HSM      string `json:"member"`
 	Module   string `json:"module"`
@@ -53,7 +53,8 @@ func (s Setup) Guarded() bool { return s.Guard != nil }
 func (s Setup) Account() string { return s.Journal + StateLogSuffix }
 
 // Authority returns the path of the state log that knows the officers and the signed approvals that were spent. A signer keeps one state
-// log for the whole node, so that a token which is new there does not have to trust the first user list that it is shown.
+// log for the whole node, so that a token which is new there does not have to trust the first user list that it is shown. A process that
+// only tries a token has no folder, and uses the token's state log.
 func (s Setup) Authority() string {
 	if s.Folder == "" {
 		return s.Account()

@@ -146,7 +146,7 @@ type OpenedForShares struct {
 	Key  []byte   `json:"key"`  // SPKI DER
 	Sets []string `json:"sets"` // their ShareSet.ID
 
-	Endorsement *Endorsement `json:"endorsement,omitempty"` // of Key, if there is a signer
+	Endorsement *Endorsement `json:"endorsement,omitempty"` // of Key; nil in an operator's command
 }
 
 // Expired reports whether a deadline has passed by either clock: the monotonic clock stops while the machine is suspended, and the wall

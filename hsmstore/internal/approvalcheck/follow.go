@@ -30,8 +30,8 @@ const (
 // readTimeout bounds the reads for one request, which may be from the archive.
 const readTimeout = time.Minute
 
-// Follow shows a separate signer the audit log up to its end. checkpoint may be nil, and is a tree that the workers are to sign. The error
-// wraps [audit.ErrTampered] if the signer has read another history.
+// Follow shows the signer the audit log up to its end. checkpoint may be nil, and is a tree that the workers are to sign. The error wraps
+// [audit.ErrTampered] if the signer has read another history. In an operator's command, Follow does nothing.
 func (s *Source) Follow(ctx context.Context, checkpoint *audit.Checkpoint) error {
 	if !s.Signer.IsRemote() || s.Ledger.Head().Size == 0 {
 		return nil

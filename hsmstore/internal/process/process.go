@@ -66,7 +66,7 @@ func (c Launcher) Current() Launcher {
 	return c
 }
 
-// CheckModule is protocol.CheckModule, unless a signer has the module. The server may then not even see it.
+// CheckModule is protocol.CheckModule, except in the server, which may not even see the signer's module.
 func (c Launcher) CheckModule() error {
 	if c.Signer.IsRemote() {
 		return nil
@@ -84,7 +84,7 @@ type Process struct {
 
 	Conn   *net.UnixConn
 	Reader *bufio.Reader
-	Stderr *Tail // stays empty behind a signer, which keeps what a module prints in its own log: it may contain a PIN
+	Stderr *Tail // stays empty in the server. The signer keeps what a module prints in its own log: it may contain a PIN
 }
 
 // child is a process that this process has started, or that the signer's service has started for it.

@@ -61,7 +61,7 @@ type Collection struct {
 	Minutes int                 `json:"minutes,omitzero"` // of an activation: how long the HSM can be used
 	Reason  string              `json:"reason,omitempty"` // … and why
 
-	Endorsement *protocol.Endorsement `json:"endorsement,omitempty"` // of Key, if there is a signer
+	Endorsement *protocol.Endorsement `json:"endorsement,omitempty"` // of Key; nil in an operator's command
 }
 
 // Lasts returns how long the shares let an offline HSM sign; 0: the shares are for something else.

@@ -46,7 +46,7 @@ type Record struct {
 // Path returns the file that belongs to a worker's journal.
 func Path(journal string) string { return journal + ".logins" }
 
-// OfSO returns what takes the place of a journal's path for the logins of its token's SO. Only a signer records those logins.
+// OfSO returns what takes the place of a journal's path for the logins of its token's SO. Only guarded processes record them.
 func OfSO(journal string) string { return journal + ".so" }
 
 // Read returns the record beside a worker's journal. If that is about another token or another source, it returns a clean one.

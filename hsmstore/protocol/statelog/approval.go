@@ -38,7 +38,7 @@ func Accept(s protocol.Setup, m protocol.Approval, now time.Time) (protocol.Appr
 }
 
 func accept(s protocol.Setup, m protocol.Approval, now time.Time) error {
-	// Without a separate signer, these two are the same file.
+	// For a process that only tries a token, these two are the same file.
 	token, err := Read(s.Account())
 	if err != nil {
 		return err
@@ -71,7 +71,7 @@ func accept(s protocol.Setup, m protocol.Approval, now time.Time) error {
 		learn = nil
 	}
 
-	// Genesis needs no signed approval, because there are no officers in an audit log yet. Behind a signer it is the operator's alone.
+	// Genesis needs no signed approval, because there are no officers in an audit log yet. Only an operator's command can run it.
 	if m.SignedApproval == nil {
 		if token.Sealed || s.Guarded() {
 			return fmt.Errorf("%w: genesis is over; a ceremony needs the officers' signed approval", quorum.ErrNotGranted)

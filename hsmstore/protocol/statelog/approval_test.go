@@ -175,7 +175,7 @@ func TestAccountWithATornLine(t *testing.T) {
 	expect.Equal(t, "the session of the last one", a.spent["cc"].session, "two")
 }
 
-// acceptOn is Accept for a process of an installation with one user, whose token has this account.
+// acceptOn is Accept for a process without a signer's folder, whose token has this account.
 func acceptOn(account string, m protocol.Approval, now time.Time) error {
 	_, err := Accept(protocol.Setup{Journal: strings.TrimSuffix(account, protocol.StateLogSuffix)}, m, now)
 	return err

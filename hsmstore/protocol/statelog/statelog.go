@@ -31,7 +31,7 @@ import (
 //	                                    worker's journal has up to record seq cover entries that were given up
 //	recovered … <root> <known>          the same with more of the officers' act; earlier versions wrote the short form
 //
-// Only a signer writes these records. The first four are in the state log of the node, and the last is in the state log of a token:
+// The first four of these records are only in the state log of the node, and the last is only in the state log of a token:
 //
 //	ledger <64 hex>                     the ledger that the operator has named; see delivery.go
 //	ceilings                            the file of the ceilings exists; see signinglimits.go

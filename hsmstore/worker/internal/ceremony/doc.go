@@ -11,9 +11,9 @@
 // from the command's arguments, and compares a key's label on the token with the name that it was given. Nor does it trust the module: it
 // reads back the attributes of each new key, and tests unwrap templates with throwaway keys.
 //
-// Commands that touch only throwaway keys, try a PIN or prove a backup need no act. Without a separate signer, the process cannot tell
-// whose transport key the server relays, so an intruder in the server can steal the keys of a ceremony while it runs. Behind a signer it
-// can tell, and guard.go has that check and the other checks on a server that is not trusted.
+// Commands that touch only throwaway keys, try a PIN or prove a backup need no act. A guarded process checks whose transport key the
+// server relays, and guard.go has that check and the other checks on a server that is not trusted. Without a separate signer, an intruder
+// in the server has the PINs, and so can still steal the keys of a ceremony while it runs.
 //
 // # What it writes, and what a crash leaves
 //

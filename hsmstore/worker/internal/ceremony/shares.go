@@ -197,7 +197,7 @@ func (ps *pinShares) joinShares(struct{}) (out protocol.Joined, err error) {
 		}
 
 		// A single set may use the token's last attempt: no person knows that PIN, so nobody could log in to clear the count.
-		// Behind a signer it must be known to be in force, because an intruder can have a set drawn that never is.
+		// In a guarded process it must be known to be in force, because an intruder can have a set drawn that never is.
 		spareLast := len(ps.sets) > 1 || ps.isOnlyDrawn(set)
 		if _, err = ps.ceremony.login(user, spareLast); err == nil {
 			// The login shows which set is in force, which a crash may have kept from the state log.

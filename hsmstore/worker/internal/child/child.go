@@ -139,7 +139,7 @@ func isRefusal(err error) bool {
 // shareAccounts creates a signer's state logs so that the server can read them. The umask would leave them to this user alone.
 func (c *Process) shareAccounts() error {
 	if c.Setup.Folder == "" {
-		return nil
+		return nil // the process only tries a token
 	}
 
 	if err := errors.Join(protocol.Share(c.Setup.Account()), protocol.Share(c.Setup.Authority())); err != nil {

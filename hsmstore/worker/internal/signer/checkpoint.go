@@ -182,8 +182,8 @@ func (w *worker) learnRecovery(act string, last protocol.LastCheckpoint) error {
 		return fmt.Errorf("%w: %.200q is not a recovery", quorum.ErrNotGranted, act)
 	}
 
-	// The signer's service has verified the officers' signatures. Without a separate signer the server has verified them, and it can write
-	// the state log anyway.
+	// The signer's service has verified the officers' signatures. An operator's command has verified them itself, and it can write the
+	// state log anyway.
 	if w.child.Setup.Guarded() {
 		authority, err := statelog.Read(w.child.Setup.Authority())
 		if err != nil {

@@ -12,7 +12,7 @@
 // A request carries the whole message and the index of its intent. The worker
 //
 //  1. parses the message as the key's purpose requires (package keyuse), and refuses a checkpoint unless it is proved to continue
-//     the last checkpoint (checkpoint.go). Behind a signer, it also checks the message against the key's signing limit (signinglimits.go),
+//     the last checkpoint (checkpoint.go). If guarded, it also checks the message against the key's signing limit (signinglimits.go),
 //     and durably spends the signed approval of a message that needs one (signedapprovals.go);
 //  2. appends the key, the message's hash and the intent to its hash-chained journal;
 //  3. hashes the message and calls the HSM.
