@@ -238,6 +238,7 @@ func TestDeactivationLetsSignaturesFinishAndStartsNoOthers(t *testing.T) {
 	s := withVault(t)
 	must(s.activate())
 	must(s.generateKey(deepSpec))
+	storetest.ResumeGenesis(s.Store)
 
 	s.Reset()
 	release := s.hold("vault: sign")

@@ -127,9 +127,9 @@ func (cl *cluster) hsmFromRecord(r HSMRecord) (*hsm, error) {
 				"or remove the HSM and add another", ErrToken, r.Name, protocol.RoleText(r.Role), protocol.RoleText(c.Role))
 	}
 
-	// A signer goes by its settings alone, so there the enrolment cannot make up for them.
+	// The signer goes by its configuration file alone, so the enrolment cannot make up for it.
 	sameReplication := (c.Replication == ReplicateNative) == (r.Replication == ReplicateNative)
-	if c.Signer != nil && !sameReplication {
+	if configured && !sameReplication {
 		return nil, fmt.Errorf("%w: HSM %s was enrolled with replication %s; write that in hsm.members", ErrToken, r.Name, r.Replication)
 	}
 

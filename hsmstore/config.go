@@ -15,7 +15,7 @@ import (
 
 // Config configures a [Store].
 type Config struct {
-	HSMs   []HSMConfig
+	HSMs   []HSMConfig   // each with the node's signer
 	Ledger *audit.Ledger // required
 	Keys   []KeyRecord   // what the database holds
 	// Enrolled lists the HSMs in the database, or is nil before genesis. A configured HSM that is not among them waits to be added.
@@ -23,9 +23,9 @@ type Config struct {
 	Shares   ShareStore // nil: no SO PIN is split
 	// UserLists reads the current and past officers. If it is nil they never change, and nobody holds shares.
 	UserLists   func(context.Context) (admin.History, error)
-	Resolutions ResolutionReader // for a signer; nil: there are none
-	// Request reads a request by its ID, and Start the point from which a signer of an earlier release follows the audit log. A separate
-	// signer needs both.
+	Resolutions ResolutionReader // for the signer; nil: there are none
+	// Request reads a request by its ID, and Start the point from which a signer of an earlier release follows the audit log. The server
+	// needs both, and an operator's command needs neither.
 	Request func(ctx context.Context, id string) (admin.Record, error)
 	Start   func(context.Context) (protocol.Start, error)
 	// SigningLimits reads the signing limits that entry 0 names. If it is nil, there are none.
@@ -83,6 +83,11 @@ func (c *Config) validate() error {
 	}
 	if err := CheckHSMs(c.HSMs); err != nil {
 		return err
+	}
+	for _, m := range c.HSMs {
+		if m.Signer == nil || m.Signer.Folder == "" {
+			return fmt.Errorf("HSM %s: a signer is required: no key is used without one", m.Name)
+		}
 	}
 
 	if c.Log == nil {

@@ -168,8 +168,8 @@ func (co *coordinator) followNodes(ctx context.Context) {
 			continue
 		}
 
-		if err := co.cluster.broadcastCurrentUserLists(ctx); err != nil && ctx.Err() == nil {
-			co.log.Error("the list of users could not be sent to every HSM", "err", err)
+		if err := co.cluster.deliverUserLists(ctx); err != nil && ctx.Err() == nil {
+			co.log.Error("the list of users could not be sent to the signer", "err", err)
 		}
 	}
 }

@@ -12,7 +12,8 @@ import (
 	"chancery/ca"
 	"chancery/dbstore/tables"
 	"chancery/hsmstore"
-	"chancery/hsmstore/softhsm"
+	"chancery/hsmstore/internal/storetest"
+	"chancery/hsmstore/softhsm/softhsmtest"
 	"chancery/test/kit/tier"
 )
 
@@ -23,9 +24,8 @@ func TestOnDatabase(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	dir := t.TempDir()
-	m, err := softhsm.WriteConfig(dir, "m1")
+	m, err := softhsmtest.New(ctx, dir, "m1")
 	must(err)
-	must(softhsm.InitToken(ctx, m, m.TokenLabel))
 	file := "sqlite:" + filepath.Join(dir, "chancery.db")
 
 	start := func() (*tables.Store, *audit.Ledger, *hsmstore.Store, func()) {
@@ -80,6 +80,7 @@ func TestOnDatabase(t *testing.T) {
 	if open, err := ledger.OpenIntents(ctx); len(open) != 0 || err != nil {
 		t.Errorf("open intents: %v %v", open, err)
 	}
+	storetest.ResumeGenesis(s)
 	if k, err = s.Key("issuing"); err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,7 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/hsmstore/softhsm"
+	"chancery/hsmstore/softhsm/softhsmtest"
 	"chancery/test/fake/cloudhsm"
 	"chancery/test/fake/hsmfault"
 	"chancery/test/kit/expect"
@@ -119,6 +119,7 @@ func TestCloudHSMBinding(t *testing.T) {
 	c.Store.Close()
 	change := func(cfg *hsmstore.Config) {
 		cfg.Enrolled = cfg.Enrolled[:1]
+		cfg.Enrolled[0].Replication = hsmstore.ReplicateNative
 		for i, k := range cfg.Keys {
 			if k.Name == "cloudy" {
 				cfg.Keys[i].Subject = name("Another CA")
@@ -225,9 +226,8 @@ func TestJoinNative(t *testing.T) {
 
 	f := copyFaulty(t)
 	f.vendor(t, 0)
-	m, err := softhsm.WriteConfig(f.Dir, "m3")
+	m, err := softhsmtest.New(t.Context(), f.Dir, "m3")
 	must(err)
-	must(softhsm.InitToken(t.Context(), m, m.TokenLabel))
 	f.join(t, m)
 	if _, err := f.Store.Drift.Verify(t.Context()); err != nil {
 		t.Error(err)

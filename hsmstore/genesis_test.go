@@ -12,7 +12,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/internal/storetest"
-	"chancery/hsmstore/softhsm"
+	"chancery/hsmstore/softhsm/softhsmtest"
 	"chancery/test/fake/hsmfault"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
@@ -26,9 +26,8 @@ func newTokens(t *testing.T) (*storetest.Cluster, *hsmfault.Control) {
 	c := storetest.Empty(t.TempDir())
 	control := hsmfault.New(t, filepath.Join(c.Dir, "control"))
 	for _, name := range []string{"m1", "m2"} {
-		m, err := softhsm.WriteConfig(c.Dir, name)
+		m, err := softhsmtest.New(t.Context(), c.Dir, name)
 		must(err)
-		must(softhsm.InitToken(t.Context(), m, m.TokenLabel))
 		m.Module = hsmfault.Build(t)
 		m.Env = append(m.Env, control.Env()...)
 		c.HSMs = append(c.HSMs, m)
@@ -75,8 +74,7 @@ func TestFailedGenesisRemovesItsKeys(t *testing.T) {
 
 			c := storetest.Empty(t.TempDir())
 			for _, m := range other.HSMs {
-				m.JournalPath = filepath.Join(c.Dir, m.Name+".journal")
-				c.HSMs = append(c.HSMs, m)
+				c.HSMs = append(c.HSMs, softhsmtest.OnNode(c.Dir, m))
 			}
 
 			tc.fault(t, control)

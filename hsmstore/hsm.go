@@ -404,12 +404,6 @@ func (m *hsm) setSessions(n int) {
 
 // serve marks the HSM as up, so that requests reach its worker. It returns when the worker has exited, with the reason.
 func (m *hsm) serve(ctx context.Context, l *process.Link, run *supervision) error {
-	// The officers may have changed while the HSM was down. Its state log learns that before it gets requests.
-	if err := m.cluster.sendUserListsAtStart(ctx, m, l); err != nil {
-		m.log.Error("the list of users could not be sent to the worker; it will get it at the next ceremony, or refuse that ceremony",
-			"err", err)
-	}
-
 	m.mu.Lock()
 	m.link = l
 	m.setStateLocked(Up, nil)

@@ -26,7 +26,7 @@ import (
 	"chancery/dbstore/tables"
 	"chancery/hsmstore"
 	"chancery/hsmstore/protocol/keyalg"
-	"chancery/hsmstore/softhsm"
+	"chancery/hsmstore/softhsm/softhsmtest"
 	"chancery/test/fake/hsmfault"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
@@ -484,9 +484,8 @@ func TestKeyLifeOnDatabase(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	dir := t.TempDir()
-	m, err := softhsm.WriteConfig(dir, "m1")
+	m, err := softhsmtest.New(ctx, dir, "m1")
 	must(err)
-	must(softhsm.InitToken(ctx, m, m.TokenLabel))
 	start := func() (*tables.Store, *audit.Ledger, *hsmstore.Store, func()) {
 		t.Helper()
 

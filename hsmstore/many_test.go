@@ -45,7 +45,6 @@ func copyMany(t testing.TB, n int) (*faulty, func(*hsmstore.Config)) {
 		name := fmt.Sprintf("h%02d", i+1)
 		home := filepath.Join(c.Dir, "hsm", name)
 		must(os.CopyFS(home, os.DirFS(filepath.Join(c.Dir, "hsm", one.Name))))
-		_ = os.Remove(filepath.Join(home, "worker.journal"))
 
 		conf := filepath.Join(home, "softhsm2.conf")
 		text, err := os.ReadFile(conf)

@@ -11,6 +11,7 @@ import (
 	"chancery/hsmstore/internal/officertest"
 	"chancery/hsmstore/internal/storetest"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/hsmstore/record"
 	"chancery/test/kit/await"
 	"chancery/test/kit/catest"
@@ -38,7 +39,7 @@ func (s *simulated) openAsNode(change ...func(*hsmstore.Config)) {
 	s.Reset()
 	s.open(append(change, s.withNodes)...)
 
-	// Each worker reads the user lists at its start, and so does the sync at its end.
+	// The user lists are read for the signer before each worker starts, and at the end of the sync.
 	workers := s.Running("", protocol.WorkerCommand)
 	s.awaitSteps("read the users", workers+1)
 	s.Reset()
@@ -74,6 +75,7 @@ func (s *simulated) writeElsewhere(op audit.Op, content fields, rows ...audit.Ro
 func TestEntryOfAnotherNodeForbidsIntentsBeforeTheSync(t *testing.T) {
 	t.Parallel()
 	s := newNode(t)
+	storetest.ResumeGenesis(s.Store)
 	s.hold("read the rows")
 
 	s.writeElsewhere(audit.OpKeyState, fields{audit.TagKey: hashField(s.key("papers").SPKIHash()), audit.TagState: "disabled"})
@@ -87,13 +89,13 @@ func TestNodeRetriesASyncAndPassesOnTheUserList(t *testing.T) {
 	t.Parallel()
 	s := newNode(t)
 	s.changeUsers()
-	s.Fail("read the rows", "m2: user lists")
+	s.Fail("read the rows")
+	s.Always("read the resolutions", storetest.Failing)
 
 	s.writeElsewhere(audit.OpHSMState, fields{audit.TagState: "drained"}, record.SetStanding{HSM: "m1", To: hsmstore.StandingDrained})
 
-	s.awaitLog("the list of users could not be sent to every HSM")
+	s.awaitLog("the list of users could not be sent to the signer")
 	s.expectLog("could not be loaded yet")
-	s.expectLog("sending the list of users to HSM m2")
 	s.expectSameAsRows()
 }
 
@@ -269,11 +271,20 @@ func (s *simulated) changeUsers() {
 	s.changes = append(s.changes, change)
 }
 
-func TestNewUserListReachesEveryWorkerOrIsReported(t *testing.T) {
+func TestNewUserListReachesTheSignerOrIsReported(t *testing.T) {
 	faultSweep{prepare: func(t *testing.T) (*simulated, func() error) {
 		s := newSimulated(t)
 		s.changeUsers()
-		return s, func() error { return s.Store.Membership.UserListChanged(s.ctx, s.history()) }
+		return s, func() error {
+			if err := s.Store.Membership.UserListChanged(s.ctx, s.history()); err != nil {
+				return err
+			}
+
+			known, err := statelog.Read(protocol.ChildFolder(s.Dir).Authority())
+			must(err)
+			expect.Equal(t, "the signer's user list", known.Tenure.InForce(), s.changes[0].UserList.Digest())
+			return nil
+		}
 	}}.run(t)
 }
 

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"testing"
 
+	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/hsmstore/internal/storetest"
 	"chancery/test/kit/await"
 )
 
@@ -25,7 +27,9 @@ func newFollower(t *testing.T, key hsmstore.KeyState, standing hsmstore.Standing
 		return keys, hsms, nil
 	}}
 
-	f.NodeHooks = hsmstore.NodeForTest(t.Context(), f.nodes, standing, hsm)
+	ledger, err := audit.Open(t.Context(), storetest.Empty("").DB, audit.Options{})
+	must(err)
+	f.NodeHooks = hsmstore.NodeForTest(t.Context(), ledger, f.nodes, standing, hsm)
 	t.Cleanup(func() { f.Close() })
 	f.SetKeyState(key)
 	return f, f.AnyKey("k")

@@ -268,6 +268,9 @@ func startNode(t *testing.T, url, name string, m hsmstore.HSMConfig) *node {
 	m.JournalPath += "." + name
 	n.store, err = hsmstore.Open(ctx, hsmstore.Config{HSMs: []hsmstore.HSMConfig{m}, Ledger: n.ledger, Keys: keys, Enrolled: hsms})
 	must(err)
+	if n.ledger.Head().Size > 0 {
+		storetest.ResumeGenesis(n.store)
+	}
 	n.stop = func() { n.store.Close(); cancel(); <-ended; n.db.Close() }
 	return n
 }

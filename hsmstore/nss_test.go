@@ -12,6 +12,7 @@ import (
 
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/hsmstore/softhsm/softhsmtest"
 )
 
 // softokn is the module of NSS: the second vendor of the tests.
@@ -62,10 +63,10 @@ func newNSS(t testing.TB, c *cluster, name string) hsmstore.HSMConfig {
 
 	must(p.Finalize())
 	p.Destroy()
-	return hsmstore.HSMConfig{
-		Name: name, Module: softokn, Reserved: reserved, TokenLabel: name, JournalPath: filepath.Join(c.Dir, name+".journal"),
+	return softhsmtest.OnNode(c.Dir, hsmstore.HSMConfig{
+		Name: name, Module: softokn, Reserved: reserved, TokenLabel: name,
 		PIN: func() (string, error) { return pin, nil }, WeakUnwrap: true,
-	}
+	})
 }
 
 // Keys get from SoftHSM into another vendor's module and sign there. NSS ignores unwrap templates, which the throwaway key

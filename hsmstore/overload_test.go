@@ -125,6 +125,9 @@ func TestClientsWaitInFrontOfALedgerThatIsBehind(t *testing.T) {
 	const backlog = 400
 	c := newCluster(t, patient, func(cfg *hsmstore.Config) { cfg.Queue = 2 * backlog })
 	k := c.Key(t, "issuing")
+
+	// The first signature brings the signer up to date. That reads the test's database, which a held ledger keeps locked.
+	must(signAndCommit(t.Context(), k, issue(t, k)))
 	release := holdLedger(t, c.Ledger)
 
 	var wg sync.WaitGroup

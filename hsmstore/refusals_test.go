@@ -1,7 +1,6 @@
 package hsmstore_test
 
 import (
-	"context"
 	"crypto"
 	"crypto/sha256"
 	"encoding/asn1"
@@ -149,16 +148,17 @@ func TestOnlyAMatchingOpenIntentIsResumed(t *testing.T) {
 	}
 }
 
-// underOperator makes a store that of an operator's command on a machine with a separate signer.
+// underOperator makes a store that of an operator's command outside a genesis, on a machine with a separate signer.
 func underOperator(t *testing.T, c *cluster) {
 	signer := &hsmconfig.Signer{Folder: protocol.SignerFolder(t.TempDir())}
 	must(signer.Folder.Create())
+	c.InGenesis = false
 	for i := range c.HSMs {
 		c.HSMs[i].Signer = signer
 	}
 }
 
-func TestOperatorSignsNoCertificatesBehindASigner(t *testing.T) {
+func TestOperatorSignsNoCertificatesOutsideAGenesis(t *testing.T) {
 	t.Parallel()
 	c := copyCluster(t)
 	underOperator(t, c)
@@ -247,9 +247,7 @@ func TestBatchAboveTheHourlyLimitIsRefused(t *testing.T) {
 	t.Parallel()
 	tenAnHour := signlimit.Allowance{Keys: []string{"orders"}, PerHour: 10, Use: signlimit.Encryption}
 	entries := signlimit.Entries{"key orders": {Version: 1, Allowances: []signlimit.Allowance{tenAnHour}}}
-	c := newCluster(t, func(cfg *hsmstore.Config) {
-		cfg.SigningLimits = func(context.Context) (signlimit.Entries, error) { return entries, nil }
-	})
+	c := newCluster(t, storetest.WithSigningLimits(entries))
 	spec := hsmstore.KeySpec{Name: "orders", Purpose: audit.PurposeEncryption, Algorithm: keyalg.HMAC256, HSMs: []string{"m1"}}
 	k, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(spec.Act()), spec)
 	must(err)

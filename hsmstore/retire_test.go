@@ -2,11 +2,13 @@ package hsmstore_test
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"testing"
 
 	"chancery/admin/quorum"
 	"chancery/hsmstore"
+	"chancery/hsmstore/protocol/statelog"
 	"chancery/hsmstore/record"
 	"chancery/test/kit/expect"
 )
@@ -29,6 +31,11 @@ func TestRetire(t *testing.T) {
 	if err := c.Store.Retire(t.Context(), forBackup, "test", nil); !errors.Is(err, quorum.ErrNotGranted) {
 		t.Fatalf("retired without a grant: %v", err)
 	}
+
+	// The grant has no votes, so the signer cannot learn of the officers' decision from a resolution.
+	decisions, err := statelog.Read(c.HSMs[0].Signer.Folder.Authority())
+	must(err)
+	must(decisions.Append("approved %x", sha256.Sum256([]byte(quorum.RetireAct()))))
 
 	must(signAndCommit(t.Context(), key, issue(t, nil)))
 	signed := false

@@ -31,8 +31,8 @@ type Trust struct {
 // FoundSigner tells a signer which audit log it serves, and has it verify and record what the officers have decided since entry 0. Only an
 // operator's command can do so. A store that such a command opens does the same, so this is for a signer whose CA exists already.
 func FoundSigner(ctx context.Context, signer *hsmconfig.Signer, t Trust) error {
-	if signer == nil || signer.IsRemote() {
-		return errors.New("only root can tell the signer which CA it serves, and only where hsm.signer is set")
+	if signer.IsRemote() {
+		return errors.New("only root can tell the signer which CA it serves")
 	}
 
 	history := func(context.Context) (admin.History, error) { return t.UserLists, nil }

@@ -27,7 +27,7 @@ var ErrRate = errors.New("the key has reached its hourly signing limit")
 // signer, and applies the signer's check before each intent, so that the signer never has to refuse.
 type signingLimits struct {
 	cluster  *cluster
-	atSigner *statelog.SigningLimits // nil if [HSMConfig] names no signer
+	atSigner *statelog.SigningLimits
 
 	inGenesis atomic.Bool // this process has begun or resumed one
 
@@ -49,11 +49,13 @@ type signingLimits struct {
 }
 
 func newSigningLimits(cl *cluster, readFirst func(context.Context) (signlimit.Entries, error)) *signingLimits {
-	c := &signingLimits{cluster: cl, readFirst: readFirst, reading: semaphore.NewWeighted(1)}
-	c.grants.Store(1)
-	if signer := cl.approvals.Signer; signer != nil {
-		c.atSigner = statelog.SigningLimitsOf(signer.Folder)
+	c := &signingLimits{
+		cluster:   cl,
+		atSigner:  statelog.SigningLimitsOf(cl.approvals.Signer.Folder),
+		readFirst: readFirst,
+		reading:   semaphore.NewWeighted(1),
 	}
+	c.grants.Store(1)
 	return c
 }
 
@@ -204,26 +206,21 @@ func (c *signingLimits) add(r quorum.Resolution) error {
 	return nil
 }
 
-// enforced returns the signing limits that a message must fit. Behind a signer these are the signer's own, whatever the database says.
+// enforced returns the signing limits that a message must fit. These are the signer's own, whatever the database says.
 func (c *signingLimits) enforced() (*signlimit.Set, error) {
-	if c.atSigner == nil {
-		return c.approved.Load(), nil
-	}
 	set, _, err := c.atSigner.Current()
 	return set, err
 }
 
-// ofOperator reports whether this is an operator's command behind a signer, whose workers sign whatever it asks for.
-func (c *signingLimits) ofOperator() bool {
-	return c.atSigner != nil && !c.cluster.approvals.Signer.IsRemote()
-}
+// ofOperator reports whether this is an operator's command, whose workers sign whatever it asks for.
+func (c *signingLimits) ofOperator() bool { return !c.cluster.approvals.Signer.IsRemote() }
 
 // errOperatorCertifies keeps data that an intruder has left in the database from being signed by a worker that is not guarded.
 var errOperatorCertifies = fmt.Errorf(
 	"%w: a command run by root can sign certificates only while it creates the CA", ErrRefused)
 
-// MayCertify reports whether this process can have certificates signed. An operator's command behind a signer can do so only in a genesis,
-// until the genesis has given the signer its signing limits.
+// MayCertify reports whether this process can have certificates signed. An operator's command can do so only in a genesis, until the
+// genesis has given the signer its signing limits.
 func (s *Store) MayCertify() bool { return s.signingPath.signingLimits.mayCertify() }
 
 func (c *signingLimits) mayCertify() bool {
@@ -275,9 +272,9 @@ func refusalAbove(form signlimit.Form, err error) error {
 	return refusal.New(refusalCodes[form], "key", "%v; see chancery hsm ceilings show", err)
 }
 
-// timeOfCheck returns the present time if a signer is going to check a message again, and otherwise the zero time.
+// timeOfCheck returns the present time if a guarded worker is going to check a message again, and otherwise the zero time.
 func (c *signingLimits) timeOfCheck() time.Time {
-	if !c.cluster.approvals.Signer.IsRemote() {
+	if c.ofOperator() {
 		return time.Time{}
 	}
 	return time.Now()
@@ -348,12 +345,8 @@ func (c *signingLimits) used(counter string, limit uint64, now time.Time, atSign
 	return count
 }
 
-// countsAtSigner reads the counts of each HSM. Without a signer there are none.
+// countsAtSigner reads the counts of each HSM.
 func (c *signingLimits) countsAtSigner() (all []rates.Snapshot) {
-	if c.atSigner == nil {
-		return nil
-	}
-
 	for _, m := range c.cluster.list() {
 		all = append(all, rates.Read(c.cluster.approvals.Signer.Folder, m.cfg.Name))
 	}
@@ -386,7 +379,7 @@ func (s *Store) SpentRates() (spent []string) {
 
 // contentsToSend returns the contents of a request as its workers get them: only a guarded worker needs them.
 func (c *signingLimits) contentsToSend(req SignRequest) [][]byte {
-	if signer := c.cluster.approvals.Signer; signer == nil || !signer.IsRemote() {
+	if c.ofOperator() {
 		return nil
 	}
 	return req.Contents

@@ -12,6 +12,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore"
 	"chancery/hsmstore/internal/storetest"
+	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/rates"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
@@ -30,11 +31,11 @@ func tenAnHour(a *signlimit.Allowance) { a.PerHour = 10 }
 
 func needingApproval(a *signlimit.Allowance) { a.Approval = true }
 
-// withFirstLimits gives a store the signing limits of its entry 0.
-func (s *simulated) withFirstLimits(entries signlimit.Entries) func(*hsmstore.Config) {
-	return func(cfg *hsmstore.Config) {
-		cfg.SigningLimits = func(context.Context) (signlimit.Entries, error) { return entries, s.Take("read the first limits") }
-	}
+// firstLimits are the signing limits that entry 0 of a simulated CA names. Its signer has them only if a test delivers them.
+var firstLimits = limitOf("first")
+
+func (s *simulated) withFirstLimits(cfg *hsmstore.Config) {
+	cfg.SigningLimits = func(context.Context) (signlimit.Entries, error) { return firstLimits, s.Take("read the first limits") }
 }
 
 // resolution returns a request with the officers' votes.
@@ -78,12 +79,14 @@ func TestReadingTheSigningLimitsSurvivesEachFault(t *testing.T) {
 	faultSweep{prepare: func(t *testing.T) (*simulated, func() error) {
 		s := copySimulated(t)
 		s.approveLimits(limitOf("second"))
-		s.open(s.withFirstLimits(limitOf("first")))
+		s.KeepRecent = true
+		must(s.found(protocol.Start{FirstSigningLimits: firstLimits}))
+		s.open(s.withSigner, s.withFirstLimits)
 
 		return s, func() error {
 			approved, enforced, err := s.Store.SigningLimits(s.ctx)
 			if err == nil {
-				expect.Equal(t, "the approved limits", approved, limitOf("first").With(limitOf("second")))
+				expect.Equal(t, "the approved limits", approved, firstLimits.With(limitOf("second")))
 				expect.Equal(t, "the enforced limits", enforced, approved)
 			}
 			return err
@@ -98,10 +101,12 @@ func TestGrantBringsItsSigningLimitsIntoForce(t *testing.T) {
 		s := newSimulated(t)
 		expect.Equal(t, "HasSigningLimits at first", s.Store.HasSigningLimits(s.ctx), false)
 
+		before := s.Count("read the resolutions")
 		s.approveLimits(limitOf("another"))
 		s.Store.NoteGrant(s.ctx)
 
-		expect.Equal(t, "the reads of the resolutions", s.Count("read the resolutions"), 2)
+		// They are read once for this node, and once for its signer.
+		expect.Equal(t, "the reads of the resolutions", s.Count("read the resolutions"), before+2)
 		expect.Error(t, "signing with a key that has no limit", s.signPapers(), "above the signing limit of key papers")
 	})
 
@@ -155,8 +160,7 @@ func TestSigningLimitsThatTheOfficersHaveNotSignedAreLeftOut(t *testing.T) {
 func TestOnlyRequestsWithAnIntentCountAgainstTheRate(t *testing.T) {
 	t.Parallel()
 	awaitRoomInHour(t)
-	s := copySimulated(t)
-	s.open(s.withFirstLimits(limitOf("papers", tenAnHour)))
+	s := behindSigner(t, limitOf("papers", tenAnHour))
 
 	s.Fail("entry digest-batch intent")
 	expect.Error(t, "a batch without an intent", errorOf(s.signUses(9)), injected)
@@ -171,11 +175,10 @@ func TestResumedIntentIsCheckedAgainstTheSigningLimits(t *testing.T) {
 		return errorOf(s.Store.Resume(s.ctx, s.leaveOpen(s.Ledger, 3), digestRequest().Message))
 	}
 
-	s := copySimulated(t)
-	s.open(s.withFirstLimits(limitOf("another")))
+	s := behindSigner(t, limitOf("another"))
 	expect.Error(t, "Resume without a limit", resume(s), "above the signing limit of key papers")
 
-	s.open(s.withFirstLimits(limitOf("papers", needingApproval)))
+	s = behindSigner(t, limitOf("papers", needingApproval))
 	expect.Error(t, "Resume without an approval", resume(s), "only with a signed approval")
 
 	s.Fail("read the resolutions")

@@ -55,7 +55,9 @@ func emptySimulated(t *testing.T, hsms ...string) *simulated {
 
 		s := onSimulator(t, "m1", "m2")
 		s.open()
-		must(s.genesis(papersSpec, issuerSpec))
+		acts := s.Store.Bootstrap.GenesisActs(papersSpec, issuerSpec)
+		first := firstEntry(append(acts, quorum.FirstSigningLimitsAct(firstLimits.Digest())))
+		must(s.Store.Bootstrap.Genesis(s.ctx, granting(acts...), first, papersSpec, issuerSpec))
 		s.stop()
 
 		simulatedCA.officers.Ledger = s.Ledger.ID()

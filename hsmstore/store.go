@@ -51,9 +51,7 @@ func newStore(ctx context.Context, cfg Config) *Store {
 	s.keys = &keyring{byName: map[string]*Key{}}
 	approvals := &approvalcheck.Source{
 		Ledger: s.ledger, History: cfg.UserLists, Resolutions: cfg.Resolutions, Request: cfg.Request, Start: cfg.Start,
-	}
-	if len(cfg.HSMs) > 0 {
-		approvals.Signer = cfg.HSMs[0].Signer // all HSMs of a node have the same signer
+		Signer: cfg.HSMs[0].Signer, // all HSMs of a node have the same signer
 	}
 	collector := shares.NewCollector(s.ledger, s.log, approvals, cfg.Shares)
 	s.cluster = &cluster{

@@ -9,10 +9,12 @@ import (
 
 	"chancery/admin/quorum"
 	"chancery/hsmstore"
+	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/internal/storetest"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/pintries"
 	"chancery/hsmstore/record"
+	"chancery/hsmstore/softhsm/softhsmtest"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
 )
@@ -24,6 +26,9 @@ func TestOpenRefusesWhatItCannotServe(t *testing.T) {
 		"an audit log is required":                func(cfg *hsmstore.Config) { cfg.Ledger = nil },
 		"at least one HSM is required":            func(cfg *hsmstore.Config) { cfg.HSMs = nil },
 		"HSM m1: module is missing":               func(cfg *hsmstore.Config) { cfg.HSMs[1].Module = "" },
+		"HSM m1: a signer is required":            func(cfg *hsmstore.Config) { cfg.HSMs[1].Signer = nil },
+		"HSM m2: a signer is required":            func(cfg *hsmstore.Config) { cfg.HSMs[2].Signer = &hsmconfig.Signer{} },
+		"was enrolled with replication":           func(cfg *hsmstore.Config) { cfg.HSMs[1].Replication = hsmstore.ReplicateNative },
 		"is enrolled, the configuration names":    func(cfg *hsmstore.Config) { cfg.HSMs[1].TokenSerial = "another" },
 		"the officers retired this cluster: its ": func(cfg *hsmstore.Config) { cfg.Enrolled[1].Standing = hsmstore.StandingRetired },
 	} {
@@ -109,7 +114,7 @@ func TestClosedStoreIsNotReady(t *testing.T) {
 func TestAdmitReportsWhyAnHSMCannotStart(t *testing.T) {
 	t.Parallel()
 	s := copySimulated(t)
-	s.HSMs[1].Signer = nil // so the store itself looks for the module
+	s.HSMs[1] = softhsmtest.OnNode(s.Dir, s.HSMs[1]) // so the store itself looks for the module
 	s.open(func(cfg *hsmstore.Config) { cfg.Enrolled[1].Standing = hsmstore.StandingDrained })
 	admit := func() error { return s.Store.Membership.Admit(s.ctx, "m2", "a test") }
 

@@ -69,7 +69,7 @@ func TestResumedGenesisSurvivesEachFault(t *testing.T) {
 		s := emptySimulated(t, "m1")
 		grant := s.interruptGenesis()
 		return s, func() error { return s.Store.Bootstrap.ResumeGenesis(s.ctx, grant) }
-	}, ignored: []string{"read an entry", "read the users"}, aheadOfRows: true}.run(t)
+	}, ignored: []string{"read an entry", "read the users", "read the resolutions"}, aheadOfRows: true}.run(t)
 }
 
 // restoration returns the backup of the key papers of simulatedCA on the token far.

@@ -3,6 +3,7 @@ package hsmstore_test
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -48,15 +49,21 @@ func (w faultSweep) run(t *testing.T) {
 	}
 }
 
+// failedDelivery matches the warning of a store whose injected fault came while it brought the signer up to date for a worker.
+var failedDelivery = regexp.MustCompile("the signer could not be told of the officers' decisions.*" + injected)
+
 func (w faultSweep) failAt(t *testing.T, step storetest.Step) {
 	s, operation := w.prepare(t)
 	s.Reset()
 	s.At(step, storetest.Failing)
 	err := operation()
 
-	if err == nil && slices.Contains(w.logged, step.Name) {
+	switch {
+	case err == nil && slices.Contains(w.logged, step.Name):
 		s.expectLog(injected)
-	} else {
+	case err == nil && failedDelivery.MatchString(s.Log.String()):
+		// The workers go on with what the signer knows.
+	default:
 		expect.Error(t, "the operation", err, injected)
 	}
 

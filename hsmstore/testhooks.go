@@ -10,6 +10,7 @@ import (
 
 	"chancery/admin"
 	"chancery/audit"
+	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/protocol/keyuse"
@@ -225,9 +226,10 @@ type NodeHooks struct {
 	hsm *hsm
 }
 
-// NodeForTest returns such a store.
-func NodeForTest(ctx context.Context, nodes *Nodes, standing Standing, state State) NodeHooks {
-	s := newStore(ctx, Config{Log: slog.New(slog.DiscardHandler)})
+// NodeForTest returns such a store, on an audit log that is empty.
+func NodeForTest(ctx context.Context, ledger *audit.Ledger, nodes *Nodes, standing Standing, state State) NodeHooks {
+	beta := HSMConfig{Name: "beta", Signer: &hsmconfig.Signer{}}
+	s := newStore(ctx, Config{HSMs: []HSMConfig{beta}, Ledger: ledger, Log: slog.New(slog.DiscardHandler)})
 	s.coordinator.nodes = nodes
 
 	k := &Key{signingPath: s.signingPath, name: "k"}
@@ -235,7 +237,7 @@ func NodeForTest(ctx context.Context, nodes *Nodes, standing Standing, state Sta
 	k.setState(KeyUsable)
 	s.keys.put(k)
 
-	m := s.cluster.newHSM(HSMConfig{Name: "beta"}, state)
+	m := s.cluster.newHSM(beta, state)
 	m.log = slog.New(slog.DiscardHandler)
 	m.standing = standing
 	s.cluster.hsms.Store(&[]*hsm{m})

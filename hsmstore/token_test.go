@@ -411,6 +411,7 @@ func TestResumeGenesis(t *testing.T) {
 	t.Parallel()
 
 	c := copyCluster(t)
+	c.InGenesis = false
 	c.DB.StoredLeaves, c.DB.Applied = c.DB.StoredLeaves[:1], c.DB.Applied[:2]
 	c.DB.StoredHead = audit.Head{Size: 1, Range: []tlog.Hash{audit.LeafHash(c.DB.StoredLeaves[0])}}
 	stop, err := c.Open(t.Context())

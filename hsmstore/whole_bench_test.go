@@ -16,7 +16,7 @@ import (
 	"chancery/audit"
 	"chancery/dbstore/tables"
 	"chancery/hsmstore"
-	"chancery/hsmstore/softhsm"
+	"chancery/hsmstore/softhsm/softhsmtest"
 	"chancery/test/fake/hsmfault"
 	"chancery/test/kit/pgcluster"
 )
@@ -42,9 +42,8 @@ func newWhole(b *testing.B, url string, slow bool) *whole {
 	w := &whole{dir: dir}
 	var hsms []hsmstore.HSMConfig
 	for _, n := range []string{"m1", "m2"} {
-		m, err := softhsm.WriteConfig(w.dir, n)
+		m, err := softhsmtest.New(ctx, w.dir, n)
 		must(err)
-		must(softhsm.InitToken(ctx, m, m.TokenLabel))
 
 		if slow {
 			ctl := hsmfault.New(b, filepath.Join(w.dir, n+".control"))

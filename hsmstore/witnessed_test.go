@@ -33,12 +33,12 @@ func (w *oneWitness) Await(ctx context.Context, _ *cosign.Quorum, e cosign.Entry
 
 // withWitness returns a store whose key papers signs only what the witness has seen. The store does not know how to reach it yet.
 func withWitness(t *testing.T) *oneWitness {
-	w := &oneWitness{simulated: copySimulated(t), key: fakewitness.New("witness.example")}
+	w := &oneWitness{key: fakewitness.New("witness.example")}
 	allowance := signlimit.Allowance{Keys: []string{"papers"}, Witnessed: &signlimit.Witnessed{Witnesses: []string{w.key.Key()}, Quorum: 1}}
 	limits := limitOf("papers")
 	limits[signlimit.WitnessedEntry("papers")] = signlimit.Entry{Version: 1, Allowances: []signlimit.Allowance{allowance}}
 
-	w.open(w.withFirstLimits(limits))
+	w.simulated = behindSigner(t, limits)
 	w.drain("m2")
 	expect.Equal(t, "HasSigningLimits", w.Store.HasSigningLimits(w.ctx), true)
 	return w

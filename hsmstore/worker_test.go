@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
+	"slices"
 	"testing"
 
 	"golang.org/x/crypto/ocsp"
@@ -274,11 +275,12 @@ func TestJournal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(after) != len(before)+1 {
-		t.Fatalf("the journal has %d records more, want 1", len(after)-len(before))
+	added := slices.DeleteFunc(after[len(before):], func(r journal.Record) bool { return r.Kind == journal.KindDetails })
+	if len(added) != 1 {
+		t.Fatalf("the journal has %d records more besides details, want 1", len(added))
 	}
 
-	r := after[len(after)-1]
+	r := added[0]
 	expect.Equal(t, "the record's kind", r.Kind, journal.KindIntent)
 	expect.Equal(t, "the record's intent", r.Number, 4711)
 	expect.Equal(t, "the record's key", r.Key, k.SPKIHash())

@@ -142,15 +142,12 @@ func TestRateIsUsedUpExactly(t *testing.T) {
 
 	tenAnHour := signlimit.Allowance{Keys: []string{"orders"}, PerHour: 10, Use: signlimit.Encryption}
 	entries := signlimit.Entries{"key orders": {Version: 1, Allowances: []signlimit.Allowance{tenAnHour}}}
-	withSigningLimit := func(c *hsmstore.Config) {
-		c.SigningLimits = func(context.Context) (signlimit.Entries, error) { return entries, nil }
-	}
 
 	// A new hour begins the count again, and so this attempt too.
 	var first, second []batching.Result
 	var firstErr, secondErr error
 	for {
-		lane, _ := openLane(t, withSigningLimit)
+		lane, _ := openLane(t, storetest.WithSigningLimits(entries))
 		hour := rates.Hour(time.Now())
 		var g batching.Batcher
 		first, firstErr = g.DoTogether(t.Context(), lane, numbered(16))

@@ -27,8 +27,8 @@ const ChildSigner = "child"
 // IsChild reports whether a value of hsm.signer means the server's child. Configurations of earlier releases can lack the setting.
 func IsChild(setting string) bool { return setting == ChildSigner || setting == "" }
 
-// Signer says how a process reaches the HSMs. With a nil Signer it starts unguarded processes that keep no state of a node, as for a token
-// that belongs to no CA yet.
+// Signer says how a process reaches the HSMs. With a nil Signer or an empty Folder, it only tries a token, such as one that belongs to no
+// CA yet. It then starts unguarded processes that keep no state of a node, and can neither open a store nor start a signing worker.
 type Signer struct {
 	Folder protocol.SignerFolder
 

@@ -27,13 +27,12 @@ const (
 
 // Operations of the signing worker.
 const (
-	OpSign      byte = 1  // payload: see SignFrame
-	OpLoad      byte = 2  // payload: JSON LoadRequest; reply: JSON LoadReply
-	OpStatus    byte = 3  // reply: JSON WorkerStatus
-	OpSeal      byte = 9  // genesis is over; reply: JSON
-	OpUserLists byte = 11 // payload: JSON UserListChain; reply: JSON, or StatusRefused
-	OpRetire    byte = 10 // the officers retired the cluster; reply: JSON, then the worker exits
-	OpWarnings  byte = 12 // reply: JSON list of device.Warning
+	OpSign     byte = 1  // payload: see SignFrame
+	OpLoad     byte = 2  // payload: JSON LoadRequest; reply: JSON LoadReply
+	OpStatus   byte = 3  // reply: JSON WorkerStatus
+	OpSeal     byte = 9  // genesis is over; reply: JSON
+	OpRetire   byte = 10 // the officers retired the cluster; reply: JSON, then the worker exits
+	OpWarnings byte = 12 // reply: JSON list of device.Warning
 )
 
 // Statuses of a reply.

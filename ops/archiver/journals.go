@@ -80,13 +80,13 @@ func (a *Archiver) moveParts(m hsmstore.HSMConfig, keep audit.PieceKeeper) error
 	return nil
 }
 
-// dropPart deletes a part that is in the archive. A signer keeps its own copy for longer, and is not asked before that time is over.
+// dropPart deletes a part that is in the archive. The signer keeps its own copy for longer, and is not asked before that time is over.
 func (a *Archiver) dropPart(m hsmstore.HSMConfig, part string) error {
 	info, err := os.Stat(part)
 	if err != nil {
 		return err
 	}
-	if m.Signer != nil && time.Since(info.ModTime()) < journal.KeptBySigner(a.After) {
+	if time.Since(info.ModTime()) < journal.KeptBySigner(a.After) {
 		return nil
 	}
 

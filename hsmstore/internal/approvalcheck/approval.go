@@ -18,14 +18,14 @@ import (
 
 // Source reads the data from which an Approval is built.
 type Source struct {
-	Ledger  *audit.Ledger
-	History func(context.Context) (admin.History, error) // nil: the officers never change
-
-	// These are for an installation with a signer, and may be nil without one.
+	Ledger      *audit.Ledger
 	Signer      *hsmconfig.Signer
-	Resolutions func(context.Context, admin.History) ([]quorum.Resolution, error)
-	Request     func(ctx context.Context, id string) (admin.Record, error)
-	Start       func(context.Context) (protocol.Start, error) // without its delivery
+	History     func(context.Context) (admin.History, error)                      // nil: the officers never change
+	Resolutions func(context.Context, admin.History) ([]quorum.Resolution, error) // nil: there are none
+
+	// Only the server needs these, to show the signer the audit log.
+	Request func(ctx context.Context, id string) (admin.Record, error)
+	Start   func(context.Context) (protocol.Start, error) // without its delivery
 
 	followOnce sync.Once
 	following  chan struct{} // a lock whose wait ends with the context; it guards forkShown

@@ -11,11 +11,11 @@ import (
 	"chancery/hsmstore/protocol/statelog"
 )
 
-// Deliver brings a signer up to date. The server shows it the audit log. An operator's command gives it the user lists and resolutions
+// Deliver brings the signer up to date. The server shows it the audit log. An operator's command gives it the user lists and resolutions
 // directly, because its ceremonies would teach the signer the newest user list before the decisions of earlier lists. It does nothing
-// without a separate signer, and before there is an audit log.
+// before there is an audit log.
 func (s *Source) Deliver(ctx context.Context) error {
-	if s.Signer == nil || s.Ledger.Head().Size == 0 {
+	if s.Ledger.Head().Size == 0 {
 		return nil
 	}
 	if s.Signer.IsRemote() {

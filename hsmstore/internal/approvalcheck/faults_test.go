@@ -247,7 +247,11 @@ func TestSignerIsShownOnlyItsOwnAuditLog(t *testing.T) {
 	expect.Error(t, "a start with another audit log", other.follow(t.Context()), "the signer serves audit log")
 	s.obstruct("journals/hsm-signer.mandates")
 	expect.ErrorIs(t, "a start without the state log", s.follow(t.Context()), syscall.ELOOP)
+}
 
-	m := hsmconfig.HSM{JournalPath: filepath.Join(s.Signer.Folder.Journals(), "hsm-signer")}
-	expect.ErrorIs(t, "SendUserLists then", approvalcheck.SendUserLists(t.Context(), m, nil, protocol.UserListChain{}), syscall.ELOOP)
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }

@@ -3,7 +3,6 @@ package keybackup_test
 import (
 	"bytes"
 	"errors"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -15,6 +14,7 @@ import (
 	"chancery/hsmstore"
 	"chancery/hsmstore/internal/officertest"
 	"chancery/hsmstore/internal/storetest"
+	"chancery/hsmstore/softhsm/softhsmtest"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
@@ -66,9 +66,7 @@ func (p *predecessor) genesis(random byte, acts []string) audit.Genesis {
 func (p *predecessor) restore(t *testing.T, signed string) (*storetest.Cluster, error) {
 	t.Helper()
 	c := storetest.Empty(t.TempDir())
-	far := p.far
-	far.JournalPath = filepath.Join(c.Dir, "far.journal")
-	c.HSMs = []hsmstore.HSMConfig{far}
+	c.HSMs = []hsmstore.HSMConfig{softhsmtest.OnNode(c.Dir, p.far)}
 	c.Start(t)
 	r := p.backup
 	r.SignedApproval = p.officers.SignedApproval(t, 1, signed)

@@ -14,9 +14,13 @@ import (
 	"testing"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
+	"chancery/admin/signlimit"
 	"chancery/audit"
 	"chancery/hsmstore"
-	"chancery/hsmstore/softhsm"
+	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/statelog"
+	"chancery/hsmstore/softhsm/softhsmtest"
 )
 
 var templateDir string // of the template cluster, if a test made it
@@ -24,7 +28,7 @@ var templateDir string // of the template cluster, if a test made it
 // RemoveTemplate is for the end of TestMain.
 func RemoveTemplate() { _ = os.RemoveAll(templateDir) }
 
-// Cluster is a store with two SoftHSM tokens, an audit log and the keys of a small CA.
+// Cluster is the store of an operator's command, with two SoftHSM tokens, an audit log and the keys of a small CA.
 type Cluster struct {
 	Dir    string
 	HSMs   []hsmstore.HSMConfig
@@ -35,6 +39,7 @@ type Cluster struct {
 	Stop   func() // ends what [Cluster.Start] has started, before the test does
 
 	Shared, KeepRecent bool // see audit.Options
+	InGenesis          bool // [Cluster.Open] calls [ResumeGenesis]
 }
 
 // Empty returns a cluster without HSMs or entries.
@@ -71,11 +76,8 @@ var template = sync.OnceValues(func() (*Cluster, error) {
 	ctx := context.Background()
 
 	for _, n := range []string{"m1", "m2"} {
-		m, err := softhsm.WriteConfig(dir, n)
+		m, err := softhsmtest.New(ctx, dir, n)
 		if err != nil {
-			return nil, err
-		}
-		if err := softhsm.InitToken(ctx, m, m.TokenLabel); err != nil {
 			return nil, err
 		}
 		c.HSMs = append(c.HSMs, m)
@@ -123,7 +125,26 @@ func (c *Cluster) Open(ctx context.Context, change ...func(*hsmstore.Config)) (s
 		return nil, err
 	}
 
+	if c.InGenesis && c.DB.Size() > 0 {
+		ResumeGenesis(c.Store)
+	}
 	return func() { c.Store.Close(); cancel(); <-ended }, nil
+}
+
+// ResumeGenesis lets a store that was opened again sign certificates, which an operator's command does only in a genesis. The grant
+// allows nothing, so no key is generated and no HSM is enrolled.
+func ResumeGenesis(s *hsmstore.Store) {
+	// It fails if a test has taken away keys of the genesis. They stay missing, and the store is in the genesis all the same.
+	_ = s.Bootstrap.ResumeGenesis(context.Background(), Granting("nothing"))
+}
+
+// WithSigningLimits gives the signer of a store its first signing limits, as if entry 0 named them.
+func WithSigningLimits(entries signlimit.Entries) func(*hsmstore.Config) {
+	return func(cfg *hsmstore.Config) {
+		d := protocol.Delivery{Genesis: []string{quorum.FirstSigningLimitsAct(entries.Digest())}, FirstSigningLimits: entries}
+		d.Ledger = quorum.HexHash(cfg.Ledger.ID())
+		must(statelog.Deliver(cfg.HSMs[0].Signer.Folder, d, true))
+	}
 }
 
 // Start opens the store until the end of the test.
@@ -145,7 +166,8 @@ func (c *Cluster) Start(t testing.TB, change ...func(*hsmstore.Config)) {
 	})
 }
 
-// Copy gives a test its own copy of the template, which is not open yet.
+// Copy gives a test its own copy of the template, which is not open yet. Its genesis has not been completed, so ceremonies need no
+// signed approval.
 func Copy(t testing.TB) *Cluster {
 	t.Helper()
 
@@ -155,12 +177,13 @@ func Copy(t testing.TB) *Cluster {
 	}
 
 	c := Empty(t.TempDir())
+	c.InGenesis = true
+	if err := os.CopyFS(c.Dir, os.DirFS(from.Dir)); err != nil {
+		t.Fatal(err)
+	}
+
 	for _, m := range from.HSMs {
 		to := filepath.Join(c.Dir, "hsm", m.Name)
-		if err := os.CopyFS(to, os.DirFS(filepath.Join(from.Dir, "hsm", m.Name))); err != nil {
-			t.Fatal(err)
-		}
-
 		conf := filepath.Join(to, "softhsm2.conf")
 		b, err := os.ReadFile(conf)
 		if err != nil {
@@ -185,7 +208,7 @@ func Copy(t testing.TB) *Cluster {
 
 // Layout returns the configuration of an HSM that is laid out already.
 func Layout(dir, hsm string) hsmstore.HSMConfig {
-	m, err := softhsm.WriteConfig(dir, hsm)
+	m, err := softhsmtest.Configure(dir, hsm)
 	must(err)
 	return m
 }
@@ -203,8 +226,8 @@ func (c *Cluster) Key(t testing.TB, name string) *hsmstore.Key {
 // NewToken makes an HSM with an empty token.
 func (c *Cluster) NewToken(t testing.TB, name string) hsmstore.HSMConfig {
 	t.Helper()
-	m := Layout(c.Dir, name)
-	if err := softhsm.InitToken(context.Background(), m, m.TokenLabel); err != nil {
+	m, err := softhsmtest.New(context.Background(), c.Dir, name)
+	if err != nil {
 		t.Fatal(err)
 	}
 	return m

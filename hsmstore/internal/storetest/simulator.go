@@ -20,6 +20,7 @@ import (
 	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/follower"
+	"chancery/hsmstore/softhsm/softhsmtest"
 )
 
 // Simulator plays the workers and ceremony processes of HSMs inside the test's own process, so that a test can fail or hold up any one of
@@ -102,13 +103,13 @@ func (s *Simulator) HSM(name string) hsmstore.HSMConfig {
 	}
 }
 
-// Configure completes the configuration of a store without a separate signer.
+// Configure makes a store that of an operator's command, on a machine whose signer is the server's child.
 //
-// A store takes the signer of its first HSM for the signer of the installation. So the first HSM is a placeholder that has none, and that
-// is never enrolled. A test can give it a signer.
+// A store takes the signer of its first HSM for the signer of the node, and the simulated HSMs can be reached only through the socket. So
+// the first HSM is a placeholder that is never enrolled. A test can give it [Simulator.Signer], which makes the store that of a server.
 func (s *Simulator) Configure(cfg *hsmstore.Config) {
-	placeholder := hsmstore.HSMConfig{Name: "placeholder", Module: "none", TokenLabel: "none", JournalPath: "none"}
-	placeholder.Role = hsmstore.RoleOffline
+	placeholder := hsmstore.HSMConfig{Name: "placeholder", Module: "none", TokenLabel: "none", Role: hsmstore.RoleOffline}
+	placeholder = softhsmtest.OnNode(s.Signer.ServerFolder, placeholder)
 	cfg.HSMs = append([]hsmstore.HSMConfig{placeholder}, cfg.HSMs...)
 
 	cfg.SignTimeout = 5 * time.Minute // no worker is to be given up because the machine is busy

@@ -17,7 +17,7 @@ import (
 // workerSteps names the requests to a worker.
 var workerSteps = map[byte]string{
 	protocol.OpLoad: "load", protocol.OpStatus: "status", protocol.OpObjects: "objects", protocol.OpWarnings: "warnings",
-	protocol.OpSeal: "seal", protocol.OpUserLists: "user lists", protocol.OpRetire: "retire",
+	protocol.OpSeal: "seal", protocol.OpRetire: "retire",
 	protocol.OpSign: "sign", protocol.OpSignSeveral: "sign", protocol.OpSignApproved: "sign with an approval",
 	protocol.OpSignWitnessed:  "sign with evidence",
 	protocol.OpLastCheckpoint: "last checkpoint", protocol.OpSignCheckpoint: "sign a checkpoint",

@@ -73,10 +73,6 @@ func (w *worker) isOfOtherSecret(k *workerKey, input, mac []byte) bool {
 // mayRetire refuses the retirement of the cluster, which cannot be undone, unless the officers have approved it. That holds for
 // the worker of an operator's command too, which hears of a retirement from the database.
 func (w *worker) mayRetire() error {
-	if hasSigner := w.child.Setup.Folder != ""; !hasSigner {
-		return nil
-	}
-
 	a, err := statelog.Read(w.child.Setup.Authority())
 	if err != nil {
 		return err

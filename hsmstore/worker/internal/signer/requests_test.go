@@ -114,7 +114,6 @@ func encode(t *testing.T, request any) string {
 
 func TestEachControlRequestGetsOneAnswerOrEndsTheWorker(t *testing.T) {
 	officers := officertest.New(t)
-	chain := encode(t, protocol.NewUserListChain(officers.Ledger, officers.UserList.Digest(), nil))
 	load := encode(t, protocol.LoadRequest{Ledger: quorum.HexHash(officers.Ledger), Origin: "log"})
 	ask := func(recovery string) string {
 		return encode(t, protocol.AskCheckpoint{Key: checkpointKeyID, Recovery: recovery})
@@ -124,13 +123,10 @@ func TestEachControlRequestGetsOneAnswerOrEndsTheWorker(t *testing.T) {
 	type change = func(*testing.T, *worker)
 	unchanged := func(*testing.T, *worker) {}
 	without := func(file string) change { return func(t *testing.T, w *worker) { obstruct(t, w, file) } }
-	unguarded := func(then change) change {
-		return func(t *testing.T, w *worker) {
-			then(t, w)
-			w.child.Setup = protocol.Setup{Journal: w.child.Setup.Journal}
-		}
+	approvedWithoutTokenLog := func(t *testing.T, w *worker) {
+		approve(t, w, quorum.RetireAct())
+		obstruct(t, w, tokenLog)
 	}
-	readOnly := func(t *testing.T, w *worker) { preventWrites(t, w, tokenLog) }
 	closedJournal := func(t *testing.T, w *worker) { check(t, w.journal.f.Close()) }
 
 	for name, c := range map[string]struct {
@@ -150,11 +146,7 @@ func TestEachControlRequestGetsOneAnswerOrEndsTheWorker(t *testing.T) {
 		"seal without the state log":  {without(tokenLog), protocol.OpSeal, "", "exit 75", loop},
 		"retirement without approval": {unchanged, protocol.OpRetire, "", "refused", "have not retired"},
 		"retirement without officers": {without(nodeLog), protocol.OpRetire, "", "refused", loop},
-		"retirement without a record": {unguarded(without(tokenLog)), protocol.OpRetire, "", "exit 75", loop},
-		"users from the server":       {unchanged, protocol.OpUserLists, chain, "refused", "from its service"},
-		"malformed users":             {unguarded(unchanged), protocol.OpUserLists, "{", "exit 70", "lists of users"},
-		"users without the state log": {unguarded(without(tokenLog)), protocol.OpUserLists, chain, "exit 75", loop},
-		"users without a record":      {unguarded(readOnly), protocol.OpUserLists, chain, "exit 75", unwritable},
+		"retirement without a record": {approvedWithoutTokenLog, protocol.OpRetire, "", "exit 75", loop},
 
 		"checkpoint":                       {unchanged, protocol.OpLastCheckpoint, ask(""), "ok", `"size":0`},
 		"malformed checkpoint":             {unchanged, protocol.OpLastCheckpoint, "{", "exit 70", "asking for a checkpoint"},
@@ -434,6 +426,8 @@ func TestStartEndsWithTheCodeOfItsFirstFailure(t *testing.T) {
 	w := starting(t, module)
 	w.child.Setup.Serial = "1"
 	expect.ErrorIs(t, "another serial number", w.open(protocol.LoadRequest{Serial: "2"}), protocol.ErrForeign)
+	w.child.Setup.Folder = ""
+	expect.Error(t, "no signer", w.open(protocol.LoadRequest{}), "needs the folder of a signer")
 	expect.ErrorIs(t, "Main without a request", Main(&child.Process{Reader: bufio.NewReader(strings.NewReader(""))}), io.EOF)
 	check(t, module.Initialize())
 }

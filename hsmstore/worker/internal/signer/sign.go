@@ -286,12 +286,8 @@ func (w *worker) sign(session pkcs11.SessionHandle, f job) {
 	}
 }
 
-// describe returns the records that say what a request signs. Only a signer compares its journals with the audit log, and so needs them.
+// describe returns the records that say what a request signs. The signer compares them with the audit log.
 func (w *worker) describe(k *workerKey, p keyuse.Parsed, messages [][]byte, approvals []approvalterms.Use) []journal.Record {
-	if w.child.Setup.Folder == "" {
-		return nil
-	}
-
 	d := p.Details(messages)
 	d.Time = time.Now()
 	d.KeyName = k.name

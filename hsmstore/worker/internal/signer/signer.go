@@ -162,6 +162,10 @@ func (w *worker) fail(f *protocol.Fault) {
 // that is not trusted, and the PIN is given only to the enrolled token.
 func (w *worker) open(load protocol.LoadRequest) error {
 	setup := w.child.Setup
+	if setup.Folder == "" {
+		return protocol.Faultf(protocol.ExitProtocol, "a signing worker needs the folder of a signer")
+	}
+
 	address, err := w.child.Address(load.Serial, load.Others...)
 	if err != nil {
 		return err
@@ -221,10 +225,8 @@ func (w *worker) open(load protocol.LoadRequest) error {
 }
 
 func (w *worker) openJournal(setup protocol.Setup) (err error) {
-	if setup.Folder != "" {
-		if err := protocol.Share(setup.Journal); err != nil {
-			return err
-		}
+	if err := protocol.Share(setup.Journal); err != nil {
+		return err
 	}
 
 	w.journal, err = openJournal(setup.Journal, w.serial)
@@ -265,8 +267,6 @@ func (w *worker) handleControl(f protocol.Frame) {
 			return
 		}
 		w.replyJSON(f.ID, struct{}{})
-	case protocol.OpUserLists:
-		w.learnUserLists(f)
 	case protocol.OpRetire:
 		// The retirement is durable before it is acknowledged, so the next worker refuses to start.
 		if err := w.mayRetire(); err != nil {
@@ -508,44 +508,4 @@ func (w *worker) listObjects(f protocol.Frame) {
 		return
 	}
 	w.replyJSON(f.ID, out)
-}
-
-// learnUserLists verifies the changes of the officers that the server presents, and records them in the token's state log. So a replaced
-// user list loses its authority now, and not only at the next ceremony. A chain that does not verify is refused, and the worker continues.
-func (w *worker) learnUserLists(f protocol.Frame) {
-	if w.child.Setup.Folder != "" {
-		w.refuse(f.ID, fmt.Errorf("%w: a signer learns of the officers from its service", quorum.ErrNotGranted))
-		return
-	}
-
-	var c protocol.UserListChain
-	if err := json.Unmarshal(f.Payload, &c); err != nil {
-		w.fail(protocol.Faultf(protocol.ExitProtocol, "lists of users: %v", err))
-		return
-	}
-
-	w.mu.RLock()
-	ledger := w.ledger
-	w.mu.RUnlock()
-	a, err := statelog.Read(w.account)
-	if err != nil {
-		w.fail(&protocol.Fault{Code: protocol.ExitJournal, Err: err})
-		return
-	}
-
-	learn, err := a.NewUserLists(c)
-	ofOtherLedger := ledger != (logformat.LedgerID{}) && c.Ledger != hex.EncodeToString(ledger[:])
-	if err == nil && ofOtherLedger {
-		err = fmt.Errorf("%w: the lists of users belong to another audit log", quorum.ErrNotGranted)
-	}
-	if err != nil {
-		w.refuse(f.ID, err)
-		return
-	}
-
-	if err := a.RecordUserLists(learn); err != nil {
-		w.fail(&protocol.Fault{Code: protocol.ExitJournal, Err: err})
-		return
-	}
-	w.replyJSON(f.ID, struct{}{})
 }

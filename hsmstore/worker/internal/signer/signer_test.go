@@ -2,20 +2,11 @@ package signer
 
 import (
 	"bytes"
-	"encoding/json"
-	"errors"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
-	"chancery/admin/quorum"
-	"chancery/audit"
-	"chancery/hsmstore/internal/officertest"
 	"chancery/hsmstore/journal"
-	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/statelog"
-	"chancery/hsmstore/worker/internal/child"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
@@ -84,68 +75,6 @@ func TestJournalChain(t *testing.T) {
 			t.Errorf("a flipped bit at %d was not seen by openJournal", at)
 		}
 	}
-}
-
-// A worker that runs is told at once, and from then on refuses the signed approval that the old
-// officers gave before, though the database still says what it said.
-func TestHSM11WorkerIsToldOfAUserList(t *testing.T) {
-	a := officertest.New(t)
-	first, act := a.UserList.Digest(), quorum.RotateSOPINAct("m1", 2)
-	ab, b := a.Succeed(t, 1, officertest.Without("ada"))
-	w := &worker{ledger: a.Ledger, account: userListAccount(t, first), out: make(chan []byte, 1), failed: make(chan *protocol.Fault, 1)}
-	w.child = &child.Process{Setup: protocol.Setup{Journal: strings.TrimSuffix(w.account, protocol.StateLogSuffix)}}
-	tell := func(c protocol.UserListChain) byte {
-		t.Helper()
-		payload, err := json.Marshal(c)
-		check(t, err)
-		w.learnUserLists(protocol.Frame{ID: 1, Payload: payload})
-		return (<-w.out)[12]
-	}
-
-	old := protocol.Approval{
-		Acts: []string{act}, Session: "one", SignedApproval: a.SignedApproval(t, 9, act),
-		UserListChain: protocol.NewUserListChain(a.Ledger, first, nil),
-	}
-	if got := tell(protocol.NewUserListChain(audit.LedgerID{8}, first, nil)); got != protocol.StatusRefused {
-		t.Errorf("rosters of another ledger: status %d", got)
-	}
-
-	forged := ab
-	forged.SignedApproval.Votes = forged.SignedApproval.Votes[:1]
-	if got := tell(protocol.NewUserListChain(a.Ledger, first, []quorum.UserListChange{forged})); got != protocol.StatusRefused {
-		t.Errorf("a change without a quorum: status %d", got)
-	}
-	if got := tell(protocol.NewUserListChain(a.Ledger, first, []quorum.UserListChange{ab})); got != protocol.StatusOK {
-		t.Errorf("a change with a quorum: status %d, want %d", got, protocol.StatusOK)
-	}
-
-	if _, err := statelog.Accept(w.child.Setup, old, a.Now); !errors.Is(err, quorum.ErrNotGranted) ||
-		!strings.Contains(err.Error(), "older than those recorded for this token") {
-		t.Errorf("ATTACK WORKED: the warrant of a revoked officer: %v", err)
-	}
-	if got := tell(protocol.NewUserListChain(a.Ledger, first, nil)); got != protocol.StatusRefused {
-		t.Errorf("the previous roster: status %d", got)
-	}
-
-	now := old
-	now.SignedApproval, now.Changes = b.SignedApproval(t, 10, act), []quorum.UserListChange{ab}
-	_, err := statelog.Accept(w.child.Setup, now, a.Now)
-	check(t, err)
-	if lines, _ := os.ReadFile(w.account); strings.Count(string(lines), "roster ") != 2 {
-		t.Errorf("the account is %q, want two rosters in it", lines)
-	}
-}
-
-// userListAccount returns an account that knows a roster, or a fresh one.
-func userListAccount(t *testing.T, known ...[32]byte) string {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), "m1.mandates")
-	for _, d := range known {
-		a, err := statelog.Read(path)
-		check(t, err)
-		check(t, a.RecordUserLists([]quorum.Tenure{quorum.TenureOf(d)}))
-	}
-	return path
 }
 
 func check(t *testing.T, err error) {
