@@ -1,6 +1,7 @@
 package hsmstore
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -99,11 +100,13 @@ func (bs *Bootstrap) genesis(ctx context.Context, grant *admin.Grant, g audit.Ge
 	}
 
 	copies, err := bs.generateAndCopy(ctx, auth, pending)
-	if err != nil {
+	if err := cmp.Or(err, ctx.Err()); err != nil {
 		return errors.Join(err, bs.discard(context.WithoutCancel(ctx), auth, pending))
 	}
 
-	// 2. Write entry 0, and then the entries for what was done before there was an audit log.
+	// 2. Write entry 0, and then the entries for what was done before there was an audit log. The keys can no longer be discarded, so an
+	// interruption waits until they are recorded.
+	ctx = context.WithoutCancel(ctx)
 	err = bs.startLedger(ctx, grant, g, pending, func(pk *pendingKey) error {
 		for _, c := range copies[pk] {
 			if err := bs.lifecycle.recordCopy(ctx, grant, c, pk); err != nil {
@@ -134,7 +137,9 @@ func (bs *Bootstrap) generateAndCopy(
 	if err != nil {
 		return nil, err
 	}
-	generators, err := bs.lifecycle.generateAtOrigins(ctx, auth, pending)
+
+	// An interruption waits for the keys. Otherwise it would end the only process that knows which of them exist.
+	generators, err := bs.lifecycle.generateAtOrigins(context.WithoutCancel(ctx), auth, pending)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package hsmstore_test
 
 import (
+	"context"
 	"errors"
 	"path/filepath"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"chancery/hsmstore/internal/storetest"
 	"chancery/hsmstore/softhsm/softhsmtest"
 	"chancery/test/fake/hsmfault"
+	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
 	"chancery/test/kit/tier"
 )
@@ -38,6 +40,11 @@ func newTokens(t *testing.T) (*storetest.Cluster, *hsmfault.Control) {
 
 // tryGenesis opens the store, starts a ledger with an issuer and these further keys, and closes it again.
 func tryGenesis(t *testing.T, c *storetest.Cluster, more ...hsmstore.KeySpec) error {
+	return tryGenesisUntil(t.Context(), t, c, more...)
+}
+
+// tryGenesisUntil is tryGenesis, and interrupts the genesis when ctx is done.
+func tryGenesisUntil(ctx context.Context, t *testing.T, c *storetest.Cluster, more ...hsmstore.KeySpec) error {
 	stop, err := c.Open(t.Context())
 	must(err)
 	defer stop()
@@ -48,7 +55,7 @@ func tryGenesis(t *testing.T, c *storetest.Cluster, more ...hsmstore.KeySpec) er
 	must(err)
 
 	leaf := audit.Genesis{Random: [32]byte{1}, Dev: true, Domain: "ca.example", Acts: acts}
-	return c.Store.Bootstrap.Genesis(t.Context(), grant, leaf, specs...)
+	return c.Store.Bootstrap.Genesis(ctx, grant, leaf, specs...)
 }
 
 // A genesis that fails destroys the keys that it has generated, and no others: not those of another CA with the same labels.
@@ -84,6 +91,24 @@ func TestFailedGenesisRemovesItsKeys(t *testing.T) {
 			expect.Equal(t, "the objects on the tokens", after, before)
 		})
 	}
+}
+
+func TestInterruptedGenesisRemovesItsKeys(t *testing.T) {
+	c, control := newTokens(t)
+	before := slices.Concat(objectFiles(t, c.Dir, "m1"), objectFiles(t, c.Dir, "m2"))
+
+	ctx, interrupt := context.WithCancel(t.Context())
+	ended := make(chan error)
+	control.ResetCounts()
+	control.Hang(hsmfault.GenerateKeyPair)
+	go func() { ended <- tryGenesisUntil(ctx, t, c) }()
+
+	await.Until(t, "a key is being generated", func() bool { return control.Count(hsmfault.GenerateKeyPair) > 0 })
+	interrupt()
+	control.Release()
+
+	expect.ErrorIs(t, "Genesis", <-ended, context.Canceled)
+	expect.Equal(t, "the objects on the tokens", slices.Concat(objectFiles(t, c.Dir, "m1"), objectFiles(t, c.Dir, "m2")), before)
 }
 
 func TestGenesisWithAWrongSOPINGeneratesNothing(t *testing.T) {
