@@ -290,6 +290,9 @@ func snapshotPostgres(ctx context.Context, dsn string) (*Store, error) {
 // withoutSecret keeps a password that appears in the URL out of the message.
 func withoutSecret(err error) error {
 	if _, ok := errors.AsType[*pgconn.ParseConfigError](err); ok {
+		if file, isAboutFile := errors.AsType[*fs.PathError](err); isAboutFile {
+			return fmt.Errorf("a file that the URL names cannot be read: %w", file)
+		}
 		return errors.New(
 			"the URL cannot be read; write postgres://user@host/database?host=/run/postgresql, the password in a .pgpass file")
 	}

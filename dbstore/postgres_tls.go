@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"net/url"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -21,7 +20,7 @@ func parseURL(dsn string) (*pgx.ConnConfig, error) {
 	}
 
 	separator := "?"
-	if _, hasQuery := queryOf(dsn); hasQuery {
+	if splitURL(dsn).hasQuery {
 		separator = "&"
 	}
 	return pgx.ParseConfig(strings.TrimRight(dsn, "&") + separator + "sslmode=verify-full")
@@ -29,25 +28,12 @@ func parseURL(dsn string) (*pgx.ConnConfig, error) {
 
 // DefaultsToVerifiedTLS reports whether a database URL names a remote PostgreSQL host and no sslmode.
 func DefaultsToVerifiedTLS(dsn string) bool {
-	query, _ := queryOf(dsn)
-	parameters, _ := url.ParseQuery(query) // a parameter that cannot be read chooses nothing
-	if parameters.Get("sslmode") != "" {
+	if splitURL(dsn).parameters.Get("sslmode") != "" {
 		return false
 	}
 
 	c, err := pgx.ParseConfig(dsn)
 	return err == nil && remoteHost(c, func(*tls.Config) bool { return true }) != ""
-}
-
-// queryOf finds the query as libpq and pgx do: a question mark in the password does not begin it.
-func queryOf(dsn string) (query string, found bool) {
-	_, rest, _ := strings.Cut(dsn, "://")
-	if at := strings.IndexAny(rest, "@/"); at >= 0 && rest[at] == '@' {
-		rest = rest[at+1:]
-	}
-
-	_, query, found = strings.Cut(rest, "?")
-	return query, found
 }
 
 // UnverifiedHost returns a remote host for which a database URL chooses a weaker sslmode than verify-full, or "".
@@ -79,8 +65,16 @@ func isRemote(host string) bool {
 	return err != nil || !a.IsLoopback()
 }
 
-// explainConnection is [withoutSecret]. It adds a remedy if a server was reached, and lacks the verified TLS that its URL implies.
+// invalidPassword is a SQLSTATE (PostgreSQL manual, appendix A).
+const invalidPassword = "28P01"
+
+// explainConnection is [withoutSecret]. It adds a remedy if a server was reached, and refuses the password or lacks the verified TLS that
+// its URL implies.
 func explainConnection(dsn string, err error) error {
+	if refused, ok := errors.AsType[*pgconn.PgError](err); ok && refused.Code == invalidPassword && !HasPassword(dsn) {
+		return fmt.Errorf("%w; %s", withoutSecret(err), PasswordAdvice)
+	}
+
 	_, unreachable := errors.AsType[*net.OpError](err)
 	_, unresolved := errors.AsType[*net.DNSError](err)
 	_, refusedAfterTLS := errors.AsType[*pgconn.PgError](err)

@@ -19,6 +19,7 @@ import (
 	"strings"
 
 	"chancery/cmd/internal/config"
+	"chancery/dbstore"
 	"chancery/feature"
 	"chancery/hsmstore/hsmconfig"
 )
@@ -145,9 +146,33 @@ func ParseDatabase(text string) (string, error) {
 	case word == LocalPostgreSQL, word == "postgresql":
 		return LocalPostgreSQL, nil
 	case strings.HasPrefix(text, "postgres://"), strings.HasPrefix(text, "postgresql://"):
-		return text, nil
+		return text, checkDatabaseURL(text)
 	}
 	return "", errors.New("write sqlite, postgres for this machine's PostgreSQL server, or postgres://USER@HOST/DATABASE")
+}
+
+// checkDatabaseURL refuses what would expose a password, or work for the ceremony and then fail in the server's unit.
+func checkDatabaseURL(dsn string) error {
+	if dbstore.HasPassword(dsn) {
+		return errors.New("the URL has a password, which would go into the configuration file; " + dbstore.PasswordAdvice)
+	}
+
+	for _, file := range dbstore.FilesOf(dsn) {
+		if !filepath.IsAbs(file) || hiddenFolderOf(file) != "" {
+			return fmt.Errorf("the server cannot reach %s; copy it to /etc/chancery, and write its full path", file)
+		}
+	}
+	return nil
+}
+
+// hiddenFolderOf returns the entry of [hiddenFolders] that contains a path, or "".
+func hiddenFolderOf(path string) string {
+	for _, hidden := range hiddenFolders {
+		if strings.HasPrefix(filepath.Clean(path)+"/", hidden+"/") {
+			return hidden
+		}
+	}
+	return ""
 }
 
 // hiddenFolders are those that the server's unit cannot reach: ProtectHome, PrivateTmp and PrivateDevices in systemd.exec(5).
@@ -160,10 +185,8 @@ func ParseBackup(text string) (config.DestinationConfig, error) {
 
 	if filepath.IsAbs(text) {
 		to.Folder = filepath.Clean(text)
-		for _, hidden := range hiddenFolders {
-			if strings.HasPrefix(to.Folder+"/", hidden+"/") {
-				return to, fmt.Errorf("the server cannot reach %s; name a folder elsewhere, such as below /mnt", hidden)
-			}
+		if hidden := hiddenFolderOf(to.Folder); hidden != "" {
+			return to, fmt.Errorf("the server cannot reach %s; name a folder elsewhere, such as below /mnt", hidden)
 		}
 		if strings.ContainsAny(to.Folder, "\"\\%\n") {
 			return to, errors.New(`the folder's name must have none of the characters " \ %, which systemd would interpret`)

@@ -153,3 +153,17 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestDatabaseURLMustWorkInTheUnit(t *testing.T) {
+	for dsn, want := range map[string]string{
+		"postgres://ca@db.example/ca?sslrootcert=/etc/chancery/db-ca.pem": "",
+		"postgres://ca@db.example/ca?sslrootcert=system":                  "",
+		"postgres://ca@db.example/ca?sslrootcert=/home/ada/db-ca.pem":     "cannot reach /home/ada/db-ca.pem",
+		"postgres://ca@db.example/ca?sslkey=client.key":                   "cannot reach client.key",
+		"postgres://ca:se?cret@db.example/ca":                             "has a password",
+		"postgres://ca@db.example/ca?password=secret":                     "has a password",
+	} {
+		_, err := ParseDatabase(dsn)
+		expect.Outcome(t, "ParseDatabase("+dsn+")", err, want)
+	}
+}
