@@ -303,7 +303,7 @@ func (e serverChecks) clock() {
 	if e.Unsynchronized != nil {
 		e.add(healthcheck.Finding{
 			Kind: Unsynchronized, Severity: healthcheck.Warning, Subject: "clock",
-			Text:   phrase.Of("The clock is not synchronized by a time service, so certificates and CRLs may get wrong dates"),
+			Text:   phrase.Of("The clock is not synchronized by a time service, so dates may be wrong, and no timestamps are issued"),
 			Remedy: phrase.Literal("timedatectl set-ntp true"),
 		})
 	}

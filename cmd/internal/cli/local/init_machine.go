@@ -57,7 +57,7 @@ func (in *initCA) setUpMachine(c *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	if err := iv.confirm(in.organization, plan.Host); err != nil {
+	if err := iv.confirm(in.organization, plan.Host, in.domains); err != nil {
 		return err
 	}
 
@@ -65,17 +65,17 @@ func (in *initCA) setUpMachine(c *cobra.Command) error {
 	defer command.Stderr.End()
 	command.Stderr.Show("preparing the tokens and the configuration")
 	if err := plan.Prepare(ctx, pins); err != nil {
-		return withAdviceToRepeat(err)
+		return withAdviceToRepeat(ctx, err)
 	}
 	args, err := in.ceremonyArguments(plan)
 	if err != nil {
-		return withAdviceToRepeat(err)
+		return withAdviceToRepeat(ctx, err)
 	}
 
 	command.Stderr.Show(ceremonyProgress)
 	result, failure := in.runCeremony(ctx, args)
 	if result.Ledger == "" {
-		return withAdviceToRepeat(failure)
+		return withAdviceToRepeat(ctx, failure)
 	}
 
 	// 3. The CA exists, so it is reported whatever fails from here on.
@@ -93,7 +93,10 @@ func (in *initCA) setUpMachine(c *cobra.Command) error {
 	return errors.Join(failure, err)
 }
 
-func withAdviceToRepeat(err error) error {
+func withAdviceToRepeat(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return fmt.Errorf("interrupted; run the command again with the same answers: %w", err)
+	}
 	return fmt.Errorf("%w. Correct that, and run the command again", err)
 }
 

@@ -261,14 +261,15 @@ func (iv interview) ask(q question) error {
 var errNotConfirmed = errors.New("nothing has been changed")
 
 // confirm gives the operator a last look at the answers, because a root's name cannot be changed.
-func (iv interview) confirm(organization, host string) error {
+func (iv interview) confirm(organization, host string, domains []string) error {
 	if iv.lines == nil {
 		return nil
 	}
 
 	var yes bool
 	q := question{
-		text:   fmt.Sprintf("Create \"%s Root CA\" at https://%s? Answer yes or no", organization, host),
+		text: fmt.Sprintf("Create \"%s Root CA\" at https://%s, for names under %s? Answer yes or no",
+			organization, host, strings.Join(domains, " and under ")),
 		accept: func(answer string) error { return acceptYesOrNo(answer, &yes) },
 	}
 	if err := iv.ask(q); err != nil || !yes {

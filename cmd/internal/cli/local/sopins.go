@@ -25,6 +25,7 @@ import (
 	"chancery/cmd/internal/cmdline"
 	"chancery/cmd/internal/config"
 	"chancery/dbstore/tables"
+	"chancery/hsmstore/hsmconfig"
 	"chancery/hsmstore/protocol/sopins"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
@@ -68,9 +69,12 @@ type soPINSupply struct {
 	at      snapshotFlags
 	cfg     *config.Config
 	request string
-	hash    [32]byte // of the request, once it has been read
 	folder  string
 	timeout time.Duration
+
+	// What was last read about the request.
+	hash       [32]byte
+	needsVotes bool
 }
 
 func (s *soPINSupply) run(ctx context.Context, out io.Writer) (err error) {
@@ -113,7 +117,34 @@ func (s *soPINSupply) run(ctx context.Context, out io.Writer) (err error) {
 	}
 
 	plaintext.Printf(out, "The SO PINs are supplied until %s has run.\n", s.request)
+	s.printWhatIsMissing(out)
 	return s.awaitEnd(ctx, out)
+}
+
+// countVotes finds out whether the officers have yet to vote. A request also stays pending while it only waits for the PINs.
+func (s *soPINSupply) countVotes(ctx context.Context, db *tables.Store) error {
+	votes, err := db.Users().Votes(ctx, s.hash)
+	if err != nil {
+		return err
+	}
+	users, err := db.Users().UserLists(ctx)
+	if err != nil {
+		return err
+	}
+
+	s.needsVotes = len(votes) < users.Current().Quorum
+	return nil
+}
+
+// printWhatIsMissing says what others must do while this command waits.
+func (s *soPINSupply) printWhatIsMissing(out io.Writer) {
+	if s.needsVotes {
+		plaintext.Printf(out, "It still needs votes: chancery approve sign %s. This command waits for up to %s.\n", s.request, s.timeout)
+	}
+
+	if slices.ContainsFunc(s.cfg.HSM.Members, func(m config.HSMConfig) bool { return m.SOPIN == hsmconfig.SharesPIN }) {
+		plaintext.Printf(out, "For each HSM with a split SO PIN, officers give their shares in turn; chancery hsm ceremonies shows how.\n")
+	}
 }
 
 // readPINs returns the PINs that the folder has, by the paths at which they are expected.
@@ -181,7 +212,7 @@ func (s *soPINSupply) reportEnd(ctx context.Context, out io.Writer) (ended bool,
 		return false, err
 	case request.State == admin.Pending, request.State == admin.Approved:
 		s.hash = quorum.ProposalHash(request.Proposal)
-		return false, nil
+		return false, s.countVotes(ctx, db)
 	case request.State == admin.Done:
 		return true, approve.PrintResult(out, s.request, "the request was carried out", request.Result)
 	}
