@@ -154,9 +154,13 @@ func (p *composeProject) spec(t *testing.T, image *container.Image, name string)
 	for _, target := range service.Tmpfs {
 		s.Mounts = append(s.Mounts, container.Mount{Source: image.Volume(t, "/var/tmp"), Target: target}) // empty, with mode 1777
 	}
+
+	// The containers share the image's files, where the mount point of one container's secret would show in all.
+	secrets := image.Volume(t, "/var/tmp")
 	for _, secret := range service.Secrets {
-		s.Mounts = append(s.Mounts, container.Mount{Source: p.Secrets[secret.Source].File, Target: secret.Target, ReadOnly: true})
+		program.Must(t, nil, "cp", "-p", p.Secrets[secret.Source].File, filepath.Join(secrets, filepath.Base(secret.Target)))
 	}
+	s.Mounts = append(s.Mounts, container.Mount{Source: secrets, Target: "/run/secrets", ReadOnly: true})
 
 	for _, v := range service.Volumes {
 		if v.Type == "volume" {
@@ -219,7 +223,7 @@ func (c containers) compose(t *testing.T) {
 			publish(t, host, p.Published, n, fmt.Sprint(p.Target))
 		}
 		node.Until(name+" serves", func() bool { return strings.Contains(node.Output.String(), "msg=serving") })
-		host.Shell(dir, node.Exec()+" test ! -s /run/secrets/alpha-pin")
+		host.Shell(dir, node.Exec()+" test ! -e /run/secrets/alpha-pin")
 	}
 	host.Shell(dir, `
 		for port in 8443 8444; do

@@ -83,7 +83,9 @@ func TestInitReportsTheCAOfAnInterruptedRun(t *testing.T) {
 
 	m := bootWithPackage(t)
 	create := strings.TrimSpace(stepsOf(t, installation)[1].Commands)
-	mustRun(t, m, "sudo mkdir -p /var/lib/chancery-secrets/ca.txt") // in the way of the first step after the ceremony
+
+	// An earlier run has left its draft, and a folder is in the way of the first step after the ceremony.
+	mustRun(t, m, "sudo mkdir -p /etc/chancery/new /var/lib/chancery-secrets/ca.txt; sudo touch /etc/chancery/new/chancery.yaml")
 	first, code := m.Run(create)
 	expect.Equal(t, "the exit code of the run that cannot finish", code, 1)
 	mustRun(t, m, "sudo rmdir /var/lib/chancery-secrets/ca.txt")

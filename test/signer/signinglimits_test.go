@@ -449,15 +449,18 @@ func TestSigningLimitsAfterALoss(whole *testing.T) {
 func serversRequest(p *site.WithSigner) string {
 	p.T.Helper()
 
-	var pending struct{ Approvals []struct{ ID, Action string } }
-	await.Until(p.T, "the server has asked for ceilings", func() bool {
+	// The server also requests the fixes that an earlier release's CA needs.
+	type request struct{ ID, Action string }
+	var asked []request
+	await.Until(p.T, "the server has asked for signing limits", func() bool {
+		var pending struct{ Approvals []request }
 		p.Get("approvals?state=pending", &pending)
-		return len(pending.Approvals) > 0
+		asked = slices.DeleteFunc(pending.Approvals, func(r request) bool { return r.Action != "set-ceilings" })
+		return len(asked) > 0
 	})
 
-	expect.Equal(p.T, "the number of requests", len(pending.Approvals), 1)
-	expect.Equal(p.T, "the request", pending.Approvals[0].Action, "set-ceilings")
-	return pending.Approvals[0].ID
+	expect.Equal(p.T, "the number of requests for signing limits", len(asked), 1)
+	return asked[0].ID
 }
 
 func TestSignerWithoutSigningLimitsSignsNothing(t *testing.T) {
