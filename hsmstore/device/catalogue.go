@@ -3,6 +3,8 @@ package device
 import (
 	"maps"
 	"slices"
+
+	"chancery/hsmstore/protocol/keyalg"
 )
 
 // Vendor returns what is documented about the profile's device.
@@ -18,7 +20,12 @@ func (v Vendor) Offered() []string {
 
 // Offers reports whether the device may be able to generate keys of exactly this algorithm. Unlike [Profile.Has], it tells RSA-3072 from
 // its variants, such as RSA-3072-SHA384.
-func (v Vendor) Offers(algorithm string) bool { return isListed(v.Offered(), algorithm) }
+func (v Vendor) Offers(algorithm string) bool {
+	if a, err := keyalg.ByName(algorithm); err == nil && a.Scheme == keyalg.SchemePKCS1 && v.DecryptsToSign {
+		return false
+	}
+	return isListed(v.Offered(), algorithm)
+}
 
 // SignsWith reports whether the device may be able to use an algorithm with a key that it already has.
 func (v Vendor) SignsWith(algorithm string) bool { return isListed(v.Algorithms, algorithm) }

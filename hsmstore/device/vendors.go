@@ -34,8 +34,8 @@ type Vendor struct {
 	ShowsImports bool
 	// SharedTokens is set for a module whose tokens need no setup, so that a copied configuration reaches the keys of another CA.
 	SharedTokens bool
-	// PadsRSAItself is set for a module that makes a PKCS #1 signature by CKM_RSA_X_509, and checks CKA_ALLOWED_MECHANISMS for that too.
-	PadsRSAItself bool
+	// DecryptsToSign is set for a module that makes PKCS #1 signatures by a raw decryption, which our signing keys forbid.
+	DecryptsToSign bool
 	// NoUnwrap is set for a module that cannot import keys.
 	NoUnwrap bool
 	// Algorithms are all that the module can use, if its vendor lists them.
@@ -104,7 +104,7 @@ var known = []Vendor{
 	// a process, and /dev/tpmrm0 only three. The module does not enforce CKA_MODIFIABLE=false.
 	{
 		words: []string{"tpm2_pkcs11"}, Service: "tpm2-abrmd", PairsPerProcess: 10, // two objects each; seen with 1.9
-		PadsRSAItself: true, // sign_final_ex in src/lib/sign.c
+		DecryptsToSign: true, // sign_final_ex in src/lib/sign.c
 		// 1.9 encodes P-521 points wrongly, and then cannot read them itself. It generates no HMAC keys.
 		Hints: Profile{
 			Kind: "TPM 2.0", NewKeys: AfterRestart, TokenObjectsOnly: true, Objects: 27, Lacks: []string{"P-521", keyalg.HMAC256},

@@ -98,6 +98,12 @@ func (q *qualifier) testAlgorithms() {
 			continue
 		}
 
+		if alg.Scheme == keyalg.SchemePKCS1 && q.tok.Vendor.DecryptsToSign {
+			unsafe := protocol.AlgorithmFacts{Name: alg.Name, Detail: "the module signs only with RSA keys that may also decrypt"}
+			q.facts.Algorithms = append(q.facts.Algorithms, unsafe)
+			continue
+		}
+
 		if token.KeyClass(alg) == pkcs11.CKO_SECRET_KEY {
 			q.begin("algorithm "+alg.Name, "C_GenerateKey")
 		} else {

@@ -160,12 +160,11 @@ func (t *Token) generateStrictest(q pairRequest) (pair *Pair, without []string, 
 			})
 		} else {
 			// CKR_GENERAL_ERROR may be a refusal of the template or a fault. Throwaway keys find out which.
-			strict, unusable := t.unusableFor(q.alg).apply(labelledTemplates(q.KeyObject, q.label, q.alg))
+			strict := labelledTemplates(q.KeyObject, q.label, q.alg)
 			without, err = t.Forms().WithStrictestForm(strict, generate)
 			if errors.Is(err, pkcs11.Error(pkcs11.CKR_GENERAL_ERROR)) && t.Forms().probeForms() {
 				without, err = t.Forms().WithStrictestForm(strict, generate)
 			}
-			without = append(unusable, without...)
 		}
 		if err == nil {
 			break
@@ -173,14 +172,6 @@ func (t *Token) generateStrictest(q pairRequest) (pair *Pair, without []string, 
 	}
 
 	return pair, without, err
-}
-
-// unusableFor returns the attributes that the device would accept, but with which the key could not sign.
-func (t *Token) unusableFor(alg *keyalg.Algorithm) form {
-	if t.Vendor.PadsRSAItself && alg.Scheme == keyalg.SchemePKCS1 {
-		return form{private: []uint{pkcs11.CKA_ALLOWED_MECHANISMS}}
-	}
-	return form{}
 }
 
 // explainGenerationFailure adds the likely cause and remedy to a module's refusal to generate a key pair.
