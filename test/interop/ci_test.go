@@ -139,7 +139,7 @@ func TestJobsSignByTheirLogin(t *testing.T) {
 		out, _ := s.Try("sign", s.TempFile("notes.txt", "text"))
 		expect.Contains(t, "sign", out, "no key for time-stamps")
 		expect.Equal(t, "orphans in the audit log", s.Settled().Orphans, 0)
-		s.Decided("key", "enable", "timestamp", "--reason", "a test")
+		s.Command(0, "key", "enable", "timestamp", "--reason", "a test")
 	})
 
 	workflow := connectJobs(s, "app", "--for", "github", "--key", "release", "--algorithm", "P-256", "--repository", "example/app",

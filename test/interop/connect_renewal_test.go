@@ -26,7 +26,7 @@ sudo systemctl restart chancery`
 
 // removeClients returns the machine to the state of a server that has never enrolled.
 const removeClients = `sudo sh -c 'rm -rf /etc/letsencrypt /var/lib/lego /etc/ssl/chancery-* /usr/local/share/ca-certificates/chancery-*
-rm -f /etc/systemd/system/chancery-renew-* /usr/local/bin/certbot /usr/local/bin/lego
+rm -f /etc/systemd/system/chancery-renew[-@]* /usr/local/bin/certbot /usr/local/bin/lego
 update-ca-certificates --fresh'`
 
 // makeCertbotDue makes all of certbot's certificates due for renewal.
@@ -71,6 +71,11 @@ func TestConnectedServersRenew(t *testing.T) {
 		noDelay = ` $(case "$*" in *renew) echo --no-random-sleep; esac)`
 	)
 
+	// This comes first, because it uses the default directory, and Connect then reserves the name.
+	t.Run("the manual's certbot", func(t *testing.T) {
+		certbotPageRenews(t, m, loader+`/bin/python3 `+newest+`/bin/certbot "$@"`)
+	})
+
 	for i, c := range []struct {
 		name, recipe, program, command, certificate string
 		services                                    []string
@@ -113,10 +118,6 @@ func TestConnectedServersRenew(t *testing.T) {
 			}
 		})
 	}
-
-	t.Run("the manual's certbot", func(t *testing.T) {
-		certbotPageRenews(t, m, loader+`/bin/python3 `+newest+`/bin/certbot "$@"`)
-	})
 }
 
 // certbotPageRenews sets up certbot as docs/clients does, and has systemd run the package's renewal, and the manual's with another certbot.

@@ -45,10 +45,14 @@ func TestUpgradeCheckReadsEveryRelease(t *testing.T) {
 			cluster.Restore(onPostgres.DatabaseURL, filepath.Join(onPostgres.Dir, "dump"))
 
 			for _, s := range []*site.Site{onSQLite, onPostgres} {
-				out := checkUpgrade(s, 0)
-				expect.Contains(t, "the check", out, "The database is from version "+version)
-
 				needsSecret := s == onPostgres && version < "0.4.0"
+				code := 0
+				if needsSecret {
+					code = 3
+				}
+
+				out := checkUpgrade(s, code)
+				expect.Contains(t, "the check", out, "The database is from version "+version)
 				expect.Equal(t, "whether it asks for the database secret", strings.Contains(out, "Give every node"), needsSecret)
 			}
 		})
