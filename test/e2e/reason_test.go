@@ -78,12 +78,18 @@ func TestEveryRequestTakesAReason(whole *testing.T) {
 		decide(2, "ca", "ocsp", "team", "--wait=false") // the key
 		decide(2, "ca", "ocsp", "team", "--wait=false") // the settings
 		decide(2, "policy", "edit", "provisioner", "lab", "--file", s.TempFile("lab.json", `{"names": {"permit": ["lab.example"]}}`))
+		decide(3, "acme", "provisioner", "close", "lab")
+		decide(3, "acme", "provisioner", "open", "lab")
 		decide(3, "acme", "provisioner", "retire", "lab")
 		decide(2, "enrol", "retire", "network")
 		s.Decided("connect", "lab", "--for", "ssh", "--domains", "lab.example", "--reason", "ticket 4711")
 		decide(2, "ssh", "retire", "lab")
 		decide(2, "ca", "rotate", "issuing", "--to", "next")
 		decide(2, "ca", "revoke", "next", "--cause", "superseded")
+	})
+	t.Step("names", func() {
+		decide(2, "names", "add", "lab.example", "old.example", "127.0.0.0/8")
+		decide(2, "names", "remove", "old.example")
 	})
 	t.Step("machines", func() {
 		s.Command(0, "service-account", "create", "shop", "--role", "signer")

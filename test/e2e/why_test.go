@@ -292,6 +292,7 @@ func TestWhyFindsWhatNoEntryRecords(t *testing.T) {
 	d.Stop()
 	d.Check(os.RemoveAll(d.Dir))
 	d.Check(os.Rename(earlier, d.Dir))
+	d.Env = append(d.Env, withoutSweeper) // it would close the audit log when it misses the rows that are deleted below
 	d.Start()
 
 	for _, path := range []string{certificate, document, byOpenPGP, sshCertificate} {
@@ -305,6 +306,7 @@ func TestWhyFindsWhatNoEntryRecords(t *testing.T) {
 	d.why(1, blob.VaultText(sealed), "Only a decryption shows")
 	app.Opens(sealed)
 	d.why(7, blob.VaultText(sealed), "key orders has decrypted it")
+	d.Kill() // a graceful stop would wait for the sweeper
 }
 
 func TestWhyChecksTheAnswerOfTheServer(t *testing.T) {

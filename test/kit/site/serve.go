@@ -29,7 +29,7 @@ func (s *Site) Init(more ...string) {
 
 	chancery := cmp.Or(s.Program, program.Chancery)
 	args := []string{"init", "--config", s.configFile(), "--admin-token", filepath.Join(s.Dir, "admin.token")}
-	if s.Program == "" { // an earlier release has neither flag, and allows all
+	if s.Program == s.clockProgram { // an earlier release has neither flag, and allows all
 		args = append(args, "--domain", "any", "--features", allFeatures)
 	}
 
