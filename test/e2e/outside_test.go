@@ -135,7 +135,12 @@ func TestChainsOfOthers(whole *testing.T) {
 
 	t.Step("cert issue asks the officers too", func() {
 		_, csr := caRequest(t, "Vault CA")
-		issue := []string{"cert", "issue", "--csr", csr, "--profile", "issuing", "--issuer", "root", "--out", file}
+		issue := []string{"cert", "issue", "--csr", csr, "--issuer", "root", "--out", file, "--profile"}
+		says(s.Command(1, append(issue, "issuing")...), "chancery ca sign --permit")
+
+		s.PutInForce(map[string]string{"profiles/mesh": `{"certifies": ["issuers"], "keys": ["P-256"], "validity": "1y", "path_len": 0,
+			"key_usage": ["keyCertSign", "cRLSign"], "name_constraints": {"permit": ["dns:mesh.example"]}}`})
+		issue = append(issue, "mesh")
 		id := strings.Fields(s.Command(5, issue...))[0]
 		s.Approve(id)
 		s.Command(0, append(issue, "--request", id)...)

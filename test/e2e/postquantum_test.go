@@ -234,8 +234,8 @@ func TestPostQuantum(whole *testing.T) {
 			}, more...)...)
 			return site.Certificate(t, in(path+"/certificates/localhost.crt"))
 		}
-		if c := lego("old"); c.SignatureAlgorithm != x509.ECDSAWithSHA256 {
-			t.Errorf("without a profile it is signed with %v, want ECDSA with SHA-256", c.SignatureAlgorithm)
+		if c := lego("old"); c.SignatureAlgorithm != x509.ECDSAWithSHA384 {
+			t.Errorf("without a profile it is signed with %v, want ECDSA with SHA-384", c.SignatureAlgorithm)
 		}
 
 		c := lego("new", "--profile", "tls-server-pq", "--key-type", "MLDSA65")
@@ -321,7 +321,7 @@ func TestPostQuantum(whole *testing.T) {
 		}
 
 		s.Start()
-		if c := site.Certificate(t, filepath.Join(s.Dir, "journal", "tls", "cert.pem")); c.SignatureAlgorithm != x509.ECDSAWithSHA256 {
+		if c := site.Certificate(t, filepath.Join(s.Dir, "journal", "tls", "cert.pem")); c.SignatureAlgorithm != x509.ECDSAWithSHA384 {
 			t.Errorf("it is signed with %v", c.SignatureAlgorithm)
 		}
 		s.Stop()

@@ -452,6 +452,7 @@ func TestP12RemediesOfALostRoot(t *testing.T) {
 	p.follow(1, "ca rotate issuing --compromised")
 	p.follow(1, "key rotate orders")
 	p.follow(0, "key destroy document")
+	p.follow(0, "key destroy timestamp")
 	p.follow(0, "key destroy orders.v2")
 	p.statusComes(0, func(out string) bool { return !strings.Contains(out, "was lost") })
 

@@ -71,7 +71,8 @@ func encrypts(on *site.KMS, key string) error {
 }
 
 func profileOf(more string) string {
-	return `{"keys": ["P-256"], "validity": "1d", "key_usage": ["digitalSignature"], "names": {"kinds": ["dns"]}` + more + `}`
+	return `{"keys": ["P-256"], "validity": "1d", "key_usage": ["digitalSignature"], "ext_key_usage": ["serverAuth"],
+		"names": {"kinds": ["dns"]}` + more + `}`
 }
 
 // applying returns the command that asks for a policy.
