@@ -32,14 +32,14 @@ func TestOlderPolicyRequestUndoesNothing(t *testing.T) {
 			s.Try("approve", "sign", id, "--officer", officer, "--officer-key", filepath.Join(s.Dir, "officers", officer+".pem"))
 		}
 
-		await.Until(t, "the request has failed", func() bool {
+		// It is never granted, because its signing limits would come into force.
+		await.Until(t, "the request has been cancelled", func() bool {
 			shown, _ := s.Try("approve", "show", id)
-			return strings.Contains(shown, id+", failed") && strings.Contains(shown, why)
+			return strings.Contains(shown, id+", cancelled") && strings.Contains(shown, "would undo a later change")
 		})
 	}
-	older, later, twin := ask(`, "description": "older"`), ask(`, "fresh_key": true`), ask(`, "fresh_key": true`)
-	s.Approve(later)
-	s.Approve(twin)
+	older := ask(`, "description": "older"`)
+	s.Approve(ask(`, "fresh_key": true`))
 	fails(older)
 
 	beforeRetiring := ask(`, "description": "back"`)

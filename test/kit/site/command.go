@@ -158,7 +158,7 @@ func (s *Site) Approve(id string) map[string]any {
 		if _, err := s.API(c, token, "GET", "/api/v1/approvals/"+id, nil, &shown); err != nil {
 			s.T.Fatal(err)
 		}
-		return shown.State == "done" || shown.State == "failed"
+		return shown.State != "pending" && shown.State != "approved"
 	})
 
 	if shown.State != "done" {
