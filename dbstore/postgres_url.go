@@ -6,8 +6,8 @@ import (
 )
 
 // PasswordAdvice says where the password of a PostgreSQL database belongs.
-const PasswordAdvice = "put the line *:*:*:ROLE:PASSWORD in the .pgpass file of the server's user, with the package " +
-	"/var/lib/chancery/.pgpass"
+const PasswordAdvice = "put the line *:*:*:ROLE:PASSWORD in the .pgpass file of the server's user, who must own it with mode 0600 " +
+	"(usually /var/lib/chancery/.pgpass)"
 
 // urlParts are those parts of a database URL that pgx's result no longer tells apart from its defaults.
 type urlParts struct {

@@ -49,7 +49,8 @@ func WaitsFor(one hsmstore.Collection) string {
 		needed, of = max(needed, set.Threshold), set.Of
 	}
 
-	what := fmt.Sprintf("shares of the %s, %d of %d received: chancery hsm share %s", of, len(one.Have), needed, one.HSM)
+	what := fmt.Sprintf("shares of the %s, %d of %d received: "+
+		"chancery hsm share %s --officer NAME --officer-key FILE --signer FINGERPRINT", of, len(one.Have), needed, one.HSM)
 	if one.Lasts() > 0 {
 		what += fmt.Sprintf("; they activate it for %v, reason: %q", one.Lasts(), one.Reason)
 	}

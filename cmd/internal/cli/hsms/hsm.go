@@ -313,7 +313,7 @@ func hsmShareCommand() *cobra.Command {
 				return fmt.Errorf("no ceremony of HSM %q waits for shares", name)
 			}
 
-			err = plaintext.Printf(c.OutOrStdout(), "share of officer %s given to %d ceremonies of HSM %s\n", officer, given, name)
+			err = plaintext.Printf(c.OutOrStdout(), "share of officer %s given for HSM %s (ceremonies: %d)\n", officer, name, given)
 			return errors.Join(err, signers.Done(c.ErrOrStderr()))
 		}),
 	}
