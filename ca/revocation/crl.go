@@ -353,7 +353,7 @@ func (pub *Publisher) makeCRLAt(ctx context.Context, is *ca.Issuer, r ca.CRLReco
 		points: points,
 		made:   later(wholeSecond(pub.cfg.Now()), this),
 		scope:  audit.CRLScope{Number: number, ThisUpdate: this, Covers: covers, Shard: r.Shard},
-		next:   this.Add(time.Duration(set.Validity)),
+		next:   nextUpdate(this, pub.cfg.Now(), time.Duration(set.Validity)),
 		turn:   turn,
 		delta:  set.Delta,
 	}

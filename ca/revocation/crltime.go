@@ -97,6 +97,15 @@ func (pub *Publisher) thisUpdate(ctx context.Context, r ca.CRLRecord, validity t
 	}
 }
 
+// nextUpdate returns when a CRL expires. While the clock is slow, thisUpdate is ahead of it, and the signer allows a validity only from its
+// own time on. So the CRL is shortened, unless it could then expire before this clock renews it.
+func nextUpdate(this, now time.Time, validity time.Duration) time.Time {
+	if behind := this.Sub(now); behind > 0 && behind <= validity/4 {
+		return wholeSecond(now).Add(validity)
+	}
+	return this.Add(validity)
+}
+
 // ranAhead reports whether a CRL that is dated ahead of the clock was made by a clock that had run ahead.
 func (pub *Publisher) ranAhead(ctx context.Context, r ca.CRLRecord, now time.Time) (bool, error) {
 	ahead, err := pub.cfg.Ledger.RanAhead(ctx, r.Covers, now, later(r.Begun, r.ThisUpdate))
