@@ -173,6 +173,8 @@ func (c *cluster) isExpected(f api.Finding) bool {
 		return true
 	case "names-unrestricted", "admin-token", "so-pin-left": // the clients need all that
 		return true
+	case "signer-not-separate":
+		return !c.hasSigners()
 	case "clock-jumped", "clock-ran-ahead":
 		return c.report.byKind[clockJump] > 0
 	case "key-drift": // a ceremony was killed after it had generated a key, and before that was recorded
