@@ -37,11 +37,16 @@ func (s *simulated) withNodes(cfg *hsmstore.Config) {
 func (s *simulated) openAsNode(change ...func(*hsmstore.Config)) {
 	s.Shared = true
 	s.Reset()
+	readsBefore := make(chan int, 1)
+	s.Next("read the rows", func() error {
+		readsBefore <- s.Count("read the users")
+		return nil
+	})
 	s.open(append(change, s.withNodes)...)
 
-	// The user lists are read for the signer before each worker starts, and at the end of the sync.
-	workers := s.Running("", protocol.WorkerCommand)
-	s.awaitSteps("read the users", workers+1)
+	// A sync reads the user lists twice: before it tells the workers of the keys, and as its last step.
+	s.awaitSteps("read the rows", 1)
+	s.awaitSteps("read the users", <-readsBefore+2)
 	s.Reset()
 }
 
