@@ -274,11 +274,17 @@ func TestRevokedAhead(t *testing.T) {
 // Threat CA-30 (certificates): Clock set back before a CRL. Defence: number and thisUpdate only increase.
 func TestAttack_CA_30_ClockSetBackBeforeCRL(t *testing.T) {
 	h := home(t)
+
+	// Entries show that the last hour has passed. Without them, an earlier test's jump would look like a clock that had run ahead.
+	for range 8 {
+		h.Advance(10 * time.Minute)
+		h.Issue(t, h.Authority, csrtest.GoodWithNewKey("steady.lab.example"))
+	}
 	h.fresh(t)
 
 	// A node whose clock is slow continues after the last CRL: what it revokes shows at once, and clients keep the CRL with
 	// the later thisUpdate.
-	for what, back := range map[string]time.Duration{"a year": 365 * 24 * time.Hour, "a minute": time.Minute} {
+	for what, back := range map[string]time.Duration{"a year": 365 * 24 * time.Hour, "an hour": time.Hour, "a minute": time.Minute} {
 		late := h.Another(t, "issuing", func() time.Time { return h.Now().Add(-back) }, h.DB.CA())
 		was, _ := h.crl(t)
 		c := h.Issue(t, h.Authority, csrtest.GoodWithNewKey("late.lab.example"))
@@ -291,6 +297,10 @@ func TestAttack_CA_30_ClockSetBackBeforeCRL(t *testing.T) {
 		if _, ok := entries[c.Serial]; !ok || !l.ThisUpdate.After(was.ThisUpdate) || l.ThisUpdate.After(h.Now()) ||
 			!l.NextUpdate.After(h.Now()) {
 			t.Errorf("%s: CRL of %v to %v after one of %v, listed: %t", what, l.ThisUpdate, l.NextUpdate, was.ThisUpdate, ok)
+		}
+
+		if signersLimit := h.Now().Add(ca.IssuingCRLValidity - back); back == time.Hour && l.NextUpdate.After(signersLimit) {
+			t.Errorf("%s: nextUpdate is %v, and the node's signer allows only %v", what, l.NextUpdate, signersLimit)
 		}
 	}
 

@@ -34,10 +34,11 @@ type Publisher struct {
 	cfg      *ca.Config
 	registry *ca.Registry
 
-	mu      sync.Mutex // held for a whole round of issuing, within which CRLs are computed in parallel
-	cache   *crlcache.Cache
-	future  aheadCRLs
-	counted uint64 // the size of the audit log at which the certificates of the open shards were last counted
+	mu       sync.Mutex // held for a whole round of issuing, within which CRLs are computed in parallel
+	cache    *crlcache.Cache
+	future   aheadCRLs
+	failures crlFailures
+	counted  uint64 // the size of the audit log at which the certificates of the open shards were last counted
 
 	firstRound     chan struct{} // closed when [Publisher.Run] has ended its first round
 	firstRoundOnce sync.Once
@@ -215,9 +216,14 @@ func (pub *Publisher) reissueDue(ctx context.Context, inBackground bool) (next t
 			continue
 		}
 
-		tasks.run(func() (*ca.Issuer, error) { return is, pub.reissueUnlessBegun(issuing, is, r) })
+		tasks.run(func() (*ca.Issuer, error) {
+			err := pub.reissueUnlessBegun(issuing, is, r)
+			pub.failures.note(r.CRLKey, err)
+			return is, err
+		})
 	}
 	tasks.wait(failed)
+	pub.failures.endRound()
 
 	for _, is := range issuers {
 		if size != pub.counted && !is.KeyUnavailable() {

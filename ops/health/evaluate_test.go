@@ -185,6 +185,10 @@ func TestJudge(t *testing.T) {
 		{"its last CRL expired", func(f *facts) { lostRoot(f, 0) }, "crl-old lost.crl!"},
 		{"its CAs are replaced", func(f *facts) { lostRoot(f, 0).Closed = true }, ""},
 		{"CRL late", func(f *facts) { f.Now = f.Now.Add(19 * time.Hour) }, "crl-old root.crl, crl-old issuing.crl"},
+		{"CRL that cannot be signed", func(f *facts) {
+			f.Issuers[issuing].CRLs[0].Issuer[0] = 1
+			f.CRLsFailing = map[ca.CRLKey]error{f.Issuers[issuing].CRLs[0].CRLKey: errors.New("above the signing limit")}
+		}, "crl-old issuing.crl"},
 		{"CRL expired", func(f *facts) { f.Issuers[issuing].CRLs[0].NextUpdate = f.Now }, "crl-old issuing.crl!"},
 		{"replaced issuer that nobody relies on", func(f *facts) {
 			old := issuer("old", year+day, start)

@@ -38,9 +38,10 @@ type Live struct {
 	OwnCertificate
 	Uptime          time.Duration
 	Alarms          []integrity.Alarm
-	CRLsReplaced    []string // CRLs that were dated ahead of the clock
-	CRLAhead        error    // a CRL that is dated ahead of the clock, and cannot be replaced
-	Unsynchronized  error    // no time service sets the clock
+	CRLsReplaced    []string            // CRLs that were dated ahead of the clock
+	CRLAhead        error               // a CRL that is dated ahead of the clock, and cannot be replaced
+	CRLsFailing     map[ca.CRLKey]error // CRLs that are due, and why they cannot be issued
+	Unsynchronized  error               // no time service sets the clock
 	HSMsReady       bool
 	HSMsBusy        bool     // requests are being refused because the HSMs are at their limit
 	SpentRates      []string // see [hsmstore.Store.SpentRates]

@@ -109,6 +109,7 @@ func (p *Parts) Live(all bool) Live {
 	}
 
 	l.Uptime = time.Since(p.Started)
+	l.CRLsFailing = p.Publisher.Failing()
 	l.HSMsBusy = time.Since(p.HSM.LastOverload()) < busyFor
 	l.SpentRates = p.HSM.SpentRates()
 	l.HSMs = p.HSM.HSMs()

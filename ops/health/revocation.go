@@ -138,6 +138,10 @@ func (e revocationChecks) crl(i *Issuer, c ca.CRLRecord) {
 		}
 	}
 
+	if err := e.CRLsFailing[c.CRLKey]; o == nil && err != nil {
+		o = &healthcheck.Obstacle{Why: phrase.Of("each attempt fails: %s", err), Remedy: phrase.Literal("chancery doctor")}
+	}
+
 	// CRLs are renewed when half of their validity has passed.
 	late := e.within(c.NextUpdate.Sub(c.ThisUpdate)/4, c.NextUpdate)
 	if o == nil && late {

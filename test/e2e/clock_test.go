@@ -8,9 +8,12 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"chancery/api"
 	"chancery/test/kit/await"
 	"chancery/test/kit/site"
 )
@@ -127,7 +130,16 @@ func TestClockSetRight(t *testing.T) {
 		}
 
 		revoked = append(revoked, c.Serial)
-		if off != -year { // the signer takes a CRL of the true time for one that is a year ahead
+		if off == -year {
+			// The signer takes a CRL of the true time for one that is a year ahead, and refuses it.
+			await.Until(t, "status says that no CRL is signed", func() bool {
+				var status api.Status
+				_, err := s.API(whenever, token, "GET", "/api/v1/status", nil, &status)
+				return err == nil && slices.ContainsFunc(status.Findings, func(f api.Finding) bool {
+					return f.Check == "crl-old" && f.Subject == "issuing.crl" && strings.Contains(f.Text, "signing limit")
+				})
+			})
+		} else {
 			s.AwaitRevoked(c.Serial)
 		}
 		if l := s.CRL("issuing"); off > 0 && l.ThisUpdate.Before(time.Now()) {
