@@ -58,6 +58,9 @@ func newArena(b *testing.B) *arena {
 
 func newP256() *ecdsa.PrivateKey { return must1(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)) }
 
+// newIssuerKey returns a key of the algorithm that the issuers of Chancery and of step-ca have by default.
+func newIssuerKey() *ecdsa.PrivateKey { return must1(ecdsa.GenerateKey(elliptic.P384(), rand.Reader)) }
+
 func newHostName() string { return "h" + strings.ToLower(rand.Text()[:12]) + ".bench.example" }
 
 // postgres starts a database server with the default amount of shared memory, and room for a connection per client.

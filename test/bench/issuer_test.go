@@ -29,7 +29,7 @@ func BenchmarkIssuers(b *testing.B) {
 		b.Fatal(err)
 	}
 
-	for name, issuer := range map[string]string{"P-256": "issuing", "RSA-3072": "rsa"} {
+	for name, issuer := range map[string]string{"P-384": "issuing", "RSA-3072": "rsa"} {
 		b.Run(name, func(b *testing.B) {
 			before := uses(s)
 			measure(s, b, 32, func(int) error {

@@ -113,16 +113,15 @@ func (a *arena) comparePeers(peer, ours *contender) map[string][]figures {
 // certificateCryptography returns the ms of CPU that no certificate can do without: verifying the request, signing, and
 // verifying that signature. It signs in Go, which is cheaper than any HSM.
 func certificateCryptography(b *testing.B) float64 {
-	const n = 2000
-	key, digest := newP256(), sha256.Sum256(nil)
+	const n = 500
+	client, issuer, digest := newP256(), newIssuerKey(), sha256.Sum256(nil)
+	request := must1(ecdsa.SignASN1(rand.Reader, client, digest[:]))
 	before := meter.Alone(os.Getpid())
 
 	for range n {
-		sig := must1(ecdsa.SignASN1(rand.Reader, key, digest[:]))
-		for range 2 {
-			if !ecdsa.VerifyASN1(&key.PublicKey, digest[:], sig) {
-				b.Fatal("the signature does not verify")
-			}
+		sig := must1(ecdsa.SignASN1(rand.Reader, issuer, digest[:]))
+		if !ecdsa.VerifyASN1(&client.PublicKey, digest[:], request) || !ecdsa.VerifyASN1(&issuer.PublicKey, digest[:], sig) {
+			b.Fatal("a signature does not verify")
 		}
 	}
 

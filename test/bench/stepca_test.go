@@ -23,7 +23,7 @@ import (
 	"chancery/test/kit/site"
 )
 
-// stepCA starts the peer with a P-256 issuer in SoftHSM, on Badger (its default) or on PostgreSQL. It logs each request, as
+// stepCA starts the peer with a P-384 issuer in SoftHSM, on Badger (its default) or on PostgreSQL. It logs each request, as
 // step ca init sets it up to and as Chancery does. The settings follow smallstep's pages "Configuring step-ca" and
 // "Cryptographic protection".
 func (a *arena) stepCA(name string, pg *pgcluster.Cluster) *contender {
@@ -83,7 +83,7 @@ func (a *arena) stepCA(name string, pg *pgcluster.Cluster) *contender {
 
 // stepIssuer writes root.pem and issuer.pem, puts the issuer's key into a new token, and returns the environment for it.
 func stepIssuer(b *testing.B, dir string) (env []string) {
-	rootKey, key := newP256(), newP256()
+	rootKey, key := newIssuerKey(), newIssuerKey()
 	template := func(name string) *x509.Certificate {
 		return &x509.Certificate{Subject: pkix.Name{CommonName: name}, NotBefore: time.Now().Add(-time.Hour),
 			NotAfter: time.Now().AddDate(1, 0, 0), IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}

@@ -15,7 +15,7 @@ import (
 	"chancery/test/kit/site"
 )
 
-// compareWithVault signs CSRs at pki/sign with a P-256 issuer, each server with the token of an AppRole login. Vault stores the
+// compareWithVault signs CSRs at pki/sign with a P-384 issuer, each server with the token of an AppRole login. Vault stores the
 // certificates and has its audit log on. Its storage is first Raft, which syncs each write as Chancery does, and then
 // memory, which is the best that it can do.
 func compareWithVault(b *testing.B) {
@@ -48,7 +48,7 @@ const (
 
 func vaultContender(b *testing.B, name, storage string) *contender {
 	client, pid := auditedVault(b, storage, `vault secrets enable -max-lease-ttl 9000h pki
-		vault write pki/root/generate/internal common_name=Bench key_type=ec ttl=9000h
+		vault write pki/root/generate/internal common_name=Bench key_type=ec key_bits=384 ttl=9000h
 		vault write pki/roles/bench allowed_domains=bench.example allow_subdomains=true key_type=any require_cn=false ttl=24h
 		echo 'path "pki/sign/bench" { capabilities = ["update"] }' | vault policy write bench -
 		vault auth enable approle
