@@ -80,8 +80,14 @@ func TestOlderCAKeepsSigningAndNeedsFixes(t *testing.T) {
 		stored("document", `{"approval":true,"checked":false}`))
 
 	var subjects []string
-	for _, fix := range must(signer.Running().Fixes(t.Context(), set)) {
+	fixes := must(signer.Running().Fixes(t.Context(), set))
+	for _, fix := range fixes {
 		subjects = append(subjects, fix.Kind.Name+" "+fix.Subject)
 	}
 	expect.Equal(t, "the fixes", subjects, []string{"no-timestamp-key timestamp", "approval-unchecked release"})
+
+	parameters, _, err := fixes[1].Plan(t.Context())
+	expect.ErrorIs(t, "planning the request", err, nil)
+	requested := must(signing.ReadPolicy(parameters.(policy.Parameters).Changes[0].Document))
+	expect.Equal(t, "whether the requested policy has approval and checks", requested.Approval && requested.IsChecked(), true)
 }
