@@ -153,8 +153,9 @@ func (c *exposedCA) copyFiles() {
 	}
 }
 
-// publicSettings begin the names of the settings that a dump may show. The key of SCEP is encrypted under a key in the HSM.
-var publicSettings = []string{"admin-token", "ceilings-offered", "genesis", "hsm-model ", "public-url-", "scep-key/"}
+// publicSettings begin the names of the settings that a dump may show. The key of SCEP is encrypted under a key in the HSM, and
+// the first signing limits are in every auditor's evidence.
+var publicSettings = []string{"admin-token", "ceilings-offered", "first-ceilings ", "genesis", "hsm-model ", "public-url-", "scep-key/"}
 
 func (c *exposedCA) expectNoSecretInDumps() {
 	c.noteServerSecrets()
