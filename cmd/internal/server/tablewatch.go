@@ -59,11 +59,13 @@ func (w *tableWatch) run(
 		damaged, err := compare(ctx)
 		took := time.Since(began)
 
-		// Other checks report an outage. A failure that recurs while the database answers is none.
+		// Other checks report an outage. A failure is none if it recurs, and the database answers both before and after that.
+		recurs := false
 		if err != nil && w.answers(ctx) {
 			damaged, err = compare(ctx)
+			recurs = err != nil && w.answers(ctx)
 		}
-		if err == nil || w.answers(ctx) {
+		if err == nil || recurs {
 			w.note(last, damaged, err)
 		}
 
