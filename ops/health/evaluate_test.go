@@ -262,11 +262,25 @@ func TestJudge(t *testing.T) {
 		{"backup fails", func(f *facts) { f.Sets = []sets.State{{Name: "osaka", Err: errors.New("403")}} }, "backup-failed osaka"},
 		{"backup three days old", func(f *facts) {
 			f.Uptime = day
-			f.Sets = []sets.State{{Name: "osaka", Set: "000001", Made: f.Now.Add(-3 * day)}}
+			f.Sets = []sets.State{{Name: "osaka", Set: "000001", Made: f.Now.Add(-3 * day), Complete: f.Now}}
 		}, "backup-failed osaka"},
 		{"updates fail", func(f *facts) {
-			f.Sets = []sets.State{{Name: "osaka", Set: "000001", Made: f.Now, UpdateErr: errors.New("403"), Behind: f.Now.Add(-time.Hour)}}
+			f.Sets = []sets.State{{Name: "osaka", Set: "000001", UpdateErr: errors.New("403"), Complete: f.Now.Add(-time.Hour)}}
 		}, "backup-behind osaka"},
+		{"updates hang", func(f *facts) {
+			f.Sets = []sets.State{{Name: "osaka", Set: "000001", Made: f.Now, Complete: f.Now.Add(-61 * time.Second)}}
+		}, "backup-behind osaka"},
+		{"backups on the CA's disk", func(f *facts) {
+			f.WantsSets = true
+			f.Sets = []sets.State{{Name: "local", Set: "000001", Made: f.Now, Complete: f.Now, SameDisk: true}}
+		}, "backup-same-disk local"},
+		{"backups on the CA's disk and elsewhere", func(f *facts) {
+			f.WantsSets = true
+			f.Sets = []sets.State{
+				{Name: "local", Set: "000001", Made: f.Now, Complete: f.Now, SameDisk: true},
+				{Name: "osaka", Set: "000001", Made: f.Now, Complete: f.Now},
+			}
+		}, ""},
 		{"revocations in no manifest", func(f *facts) {
 			f.Recipients[0].Manifest.At = f.Now.Add(-2 * day)
 			f.Recipients[0].Revoked.Index = 10

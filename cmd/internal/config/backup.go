@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"chancery/internal/disks"
 	"chancery/internal/egress"
 	"chancery/internal/period"
 	"chancery/internal/textfile"
@@ -52,6 +53,10 @@ type DestinationConfig struct {
 
 	// S3 is a bucket, instead of `folder`. It must allow writing, reading and listing.
 	S3 *S3Config `yaml:"s3,omitempty"`
+
+	// CopiedElsewhere states that your own tools continuously copy `folder` to another machine. Without it, a directory on the CA's own
+	// disk does not count as a backup. Default: `false`.
+	CopiedElsewhere bool `yaml:"copied_elsewhere,omitempty"`
 }
 
 const defaultKeep = 30 * 24 * time.Hour
@@ -142,7 +147,38 @@ func (c *Config) BackupDestinations(network *egress.Network) ([]sets.Destination
 	if err != nil {
 		return nil, err
 	}
-	return c.Backup.destinations(g)
+
+	destinations, err := c.Backup.destinations(g)
+	for i := range destinations {
+		destinations[i].SameDisk = func() (bool, error) { return c.isOnOwnDisk(c.Backup.To[i]) }
+	}
+	return destinations, err
+}
+
+// isOnOwnDisk reports whether a destination would be lost with this node.
+func (c *Config) isOnOwnDisk(d DestinationConfig) (bool, error) {
+	if d.Folder == "" || d.CopiedElsewhere {
+		return false, nil
+	}
+	return disks.LostWith(d.Folder, c.OwnFolders()...)
+}
+
+// BacksUpToOwnDisk reports whether there are backups, and all of them would be lost with this node.
+func (c *Config) BacksUpToOwnDisk() bool {
+	isElsewhere := func(d DestinationConfig) bool {
+		lost, _ := c.isOnOwnDisk(d) // [BackupConfig.Risks] reports a folder that is missing
+		return !lost
+	}
+	return len(c.Backup.To) > 0 && !c.Backup.External && !slices.ContainsFunc(c.Backup.To, isElsewhere)
+}
+
+// OwnFolders returns a folder on each disk whose loss is the loss of this node.
+func (c *Config) OwnFolders() []string {
+	folders := []string{"/", filepath.Dir(c.Ledger.Journal), c.WorkerFolder()}
+	if file, ok := strings.CutPrefix(c.Database, "sqlite:"); ok {
+		folders = append(folders, filepath.Dir(file))
+	}
+	return folders
 }
 
 func (c *BackupConfig) destinations(g *egress.Guard) (out []sets.Destination, err error) {
@@ -170,6 +206,8 @@ func (d DestinationConfig) open(g *egress.Guard) (sets.Destination, error) {
 		return sets.Destination{}, fmt.Errorf("folder: %q must begin with /", d.Folder)
 	case d.S3 == nil:
 		return sets.Destination{Name: d.Name, Address: d.Folder, Place: sets.InFolder(d.Folder)}, nil
+	case d.CopiedElsewhere:
+		return sets.Destination{}, errors.New("copied_elsewhere is for a folder; a bucket always counts")
 	}
 
 	target, err := d.S3.open(g)

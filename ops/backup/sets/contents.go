@@ -13,6 +13,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"filippo.io/age"
@@ -138,9 +139,25 @@ func (s Source) pack(ctx context.Context, to io.Writer, label innerLabel, keys [
 	return positions, encrypted.Close()
 }
 
+// workFolders matches the folders that hold a copy of the database while a set is written.
+const workFolders = "chancery-backup-*.tmp"
+
+// workFolder has a fixed name, so that what a crash has left can be removed.
+func (s Source) workFolder() string {
+	return filepath.Join(s.WorkDir, strings.Replace(workFolders, "*", fmt.Sprintf("%.8s-%s", s.Ledger, path.Base(s.Node)), 1))
+}
+
+// RemoveCopies deletes the copies of the database that crashes have left in a work folder which no server uses any more.
+func RemoveCopies(workDir string) error {
+	left, err := fs.Glob(os.DirFS(workDir), workFolders)
+	for _, folder := range left {
+		err = errors.Join(err, os.RemoveAll(filepath.Join(workDir, folder)))
+	}
+	return err
+}
+
 func (s Source) packDatabase(ctx context.Context, z packer) error {
-	// The name is fixed, so that what a crash left is removed the next time.
-	work := filepath.Join(s.WorkDir, fmt.Sprintf("chancery-backup-%.8s-%s.tmp", s.Ledger, path.Base(s.Node)))
+	work := s.workFolder()
 	if err := os.RemoveAll(work); err != nil {
 		return err
 	}

@@ -54,18 +54,30 @@ func (k *Keeper) update(ctx context.Context, s *site, all bool) {
 		more, err = k.sendUpdate(ctx, s, all)
 	}
 
+	previous := s.setUpdateFailure(err)
+	_ = s.rememberBehind() // other checks report a disk that fails
+
 	// A place that stays unavailable is logged once, and not at each attempt. A gap is usual after an upgrade, and a new set closes it.
-	first := s.setUpdateFailure(err)
-	if first && ctx.Err() == nil && !errors.Is(err, redolog.ErrGap) {
+	if isOutage(err) && !isOutage(previous) && ctx.Err() == nil {
 		k.cfg.Log.Error("ALARM: the backup lacks the newest changes", "to", s.Name, "err", err)
 	}
+
+	// A set that has failed must not wait for its next attempt once that can succeed, or once updates depend on it.
+	outageEnded := isOutage(previous) && !isOutage(err)
+	gapOpened := previous == nil && errors.Is(err, redolog.ErrGap)
+	if s.state().Err != nil && (outageEnded || gapOpened) {
+		k.wake()
+	}
 }
+
+func isOutage(updateErr error) bool { return updateErr != nil && !errors.Is(updateErr, redolog.ErrGap) }
 
 func (k *Keeper) sendUpdate(ctx context.Context, s *site, all bool) (more bool, err error) {
 	has := s.newest()
 	if has.Set == "" || has.Ledger != k.cfg.Source.Ledger {
 		return false, nil
 	}
+	read := time.Now()
 	g, err := k.cfg.Source.growthSince(ctx, has)
 	if err != nil {
 		return false, err
@@ -80,15 +92,20 @@ func (k *Keeper) sendUpdate(ctx context.Context, s *site, all bool) (more bool, 
 
 	now := time.Now()
 	mayWait := !all && !g.decided && !g.more && now.Sub(has.Updated).Abs() < quietInterval
-	if g.isEmpty() || mayWait {
-		return false, g.redoErr
+	if !g.isEmpty() {
+		if mayWait {
+			return false, g.redoErr
+		}
+		if err := k.checkContinues(ctx, s, has); err != nil {
+			return false, err
+		}
+		if err := k.putUpdate(ctx, s, has, g, now); err != nil {
+			return false, err
+		}
 	}
 
-	if err := k.checkContinues(ctx, s, has); err != nil {
-		return false, err
-	}
-	if err := k.putUpdate(ctx, s, has, g, now); err != nil {
-		return false, err
+	if !g.more && g.redoErr == nil {
+		s.noteComplete(read)
 	}
 	return g.more, g.redoErr
 }
@@ -104,7 +121,7 @@ func (k *Keeper) askForNewSet(s *site) error {
 		return err
 	}
 
-	// While a node of an earlier version writes, each new set soon has a gap too.
+	// While a node without backup.to writes, each new set soon has a gap too.
 	if time.Since(s.askedForSet) >= checkInterval {
 		s.askedForSet = time.Now()
 		k.wake()

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"os"
 	"path"
 	"slices"
 	"sync"
@@ -16,15 +17,19 @@ import (
 	"filippo.io/age"
 
 	"chancery/hsmstore/hsmapi"
+	"chancery/internal/redolog"
 )
 
 const (
 	// Interval is the time between two sets.
 	Interval = 24 * time.Hour
 	// checkInterval is how often a place is looked at.
-	checkInterval = 10 * time.Minute
+	checkInterval = time.Minute
 	// firstRetry is how soon a set that has failed is tried again. The pause doubles, because each attempt copies the database.
 	firstRetry = 15 * time.Second
+	// longestPause limits that doubling, and urgentPause does so while changes are not being backed up.
+	longestPause = 10 * time.Minute
+	urgentPause  = MaxLoss / 2
 	// alwaysKept is how many sets outlast their age, so that a clock which jumps ahead does not delete them all.
 	alwaysKept = 7
 )
@@ -34,6 +39,9 @@ type Destination struct {
 	Name    string
 	Address string // the folder, or the bucket with its prefix
 	Place   Place
+
+	// SameDisk reports whether the place would be lost with the CA. It may hang on a share. It is nil if that need not be asked.
+	SameDisk func() (bool, error)
 }
 
 // Keys are the public halves of the recovery keys.
@@ -64,7 +72,7 @@ type Keeper struct {
 	hold    redoHold
 }
 
-// NewKeeper returns a keeper that continues the sets which it wrote before a restart. It contacts nothing.
+// NewKeeper returns a keeper that continues the sets which it wrote before a restart.
 func NewKeeper(cfg Config) *Keeper {
 	k := &Keeper{cfg: cfg, needsSet: make(chan struct{}, 1)}
 	for _, d := range cfg.Destinations {
@@ -102,6 +110,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	defer running.Wait()
 	for _, s := range k.sites {
 		running.Go(func() {
+			k.update(ctx, s, false)
 			every(ctx, func() { k.update(ctx, s, false) })
 		})
 	}
@@ -109,29 +118,53 @@ func (k *Keeper) Run(ctx context.Context) error {
 		every(ctx, func() { _ = k.trimRedo(ctx, time.Now()) }) // other checks report a database that fails
 	})
 
+	k.removeLeftovers()
+
 	for failures := 0; ; {
-		k.writeDue(ctx, time.Now())
-		if slices.ContainsFunc(k.States(), func(s State) bool { return s.Err != nil }) {
-			failures++
-		} else {
+		began := time.Now()
+		copied := k.writeDue(ctx, began)
+
+		failing := slices.DeleteFunc(k.States(), func(st State) bool { return st.Err == nil })
+		failures++
+		if len(failing) == 0 {
 			failures = 0
 		}
+		urgent := !copied || slices.ContainsFunc(failing, awaitsSet)
 
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-k.needsSet:
-		case <-time.After(pauseAfter(failures)):
+		case <-time.After(pauseAfter(failures, time.Since(began), urgent)):
 		}
 	}
 }
 
-// pauseAfter returns the time until the next check, after so many failures in a row.
-func pauseAfter(failures int) time.Duration {
-	if failures == 0 {
-		return checkInterval
+// removeLeftovers deletes the unencrypted copy of the database that a crash may have left.
+func (k *Keeper) removeLeftovers() {
+	k.writing.Lock()
+	defer k.writing.Unlock()
+
+	if err := os.RemoveAll(k.cfg.Source.workFolder()); err != nil {
+		k.cfg.Log.Warn("a copy of the database could not be removed", "err", err)
 	}
-	return min(firstRetry<<min(failures-1, 10), checkInterval)
+}
+
+// awaitsSet reports whether a destination gets no changes until it has a new set. While it refuses updates, their success wakes
+// [Keeper.Run].
+func awaitsSet(st State) bool { return st.Set == "" || errors.Is(st.UpdateErr, redolog.ErrGap) }
+
+// pauseAfter returns the time until the next check, after so many failures in a row. Sets get at most a fifth of the time, unless they
+// take longer than that allows.
+func pauseAfter(failures int, took time.Duration, urgent bool) time.Duration {
+	pause := checkInterval
+	if failures > 0 {
+		pause = firstRetry << min(failures-1, 10)
+	}
+	if failures > 0 && urgent {
+		pause = min(pause, urgentPause)
+	}
+	return min(max(pause, 4*took), longestPause)
 }
 
 // WriteNow writes a set to every destination. Their states say how it went.
@@ -155,7 +188,8 @@ func (k *Keeper) WriteNow(ctx context.Context, startOver bool) []State {
 	return k.States()
 }
 
-func (k *Keeper) writeDue(ctx context.Context, now time.Time) {
+// writeDue reports whether it has attempted a set.
+func (k *Keeper) writeDue(ctx context.Context, now time.Time) bool {
 	k.writing.Lock()
 	defer k.writing.Unlock()
 
@@ -169,10 +203,12 @@ func (k *Keeper) writeDue(ctx context.Context, now time.Time) {
 		k.noteOutcome(ctx, s, err)
 	}
 	k.write(ctx, due)
+	return len(due) > 0
 }
 
 // isDue reports whether a destination needs a new set.
 func (k *Keeper) isDue(ctx context.Context, s *site, now time.Time) (bool, error) {
+	s.locate(ctx)
 	keys, err := k.cfg.Keys()
 	if err != nil {
 		return false, err
@@ -212,8 +248,9 @@ func (k *Keeper) noteOutcome(ctx context.Context, s *site, err error) {
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return
 	}
-	s.setFailure(err)
-	if err != nil {
+	previous := s.setFailure(err)
+	isNew := err != nil && (previous == nil || previous.Error() != err.Error())
+	if isNew {
 		k.cfg.Log.Error("ALARM: backup failed", "to", s.Name, "err", err)
 	}
 }
@@ -227,7 +264,8 @@ type delivery struct {
 
 // write sends one set to several destinations. A destination that fails does not affect the others.
 func (k *Keeper) write(ctx context.Context, to []*site) {
-	made := time.Now().UTC().Truncate(time.Second)
+	began := time.Now()
+	made := began.UTC().Truncate(time.Second)
 	var all []*delivery
 	for _, s := range to {
 		d := &delivery{site: s}
@@ -261,7 +299,7 @@ func (k *Keeper) write(ctx context.Context, to []*site) {
 		begun.Alone = !isBridged && !isFirstEver && !isSecond
 		begun.Stale = begun.Alone
 		if d.err == nil {
-			d.err = d.begin(d.set, begun)
+			d.err = d.begin(d.set, begun, began)
 		}
 		if d.err == nil {
 			// A place that seems to lose every set must not get them without a pause.

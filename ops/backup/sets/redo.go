@@ -17,8 +17,12 @@ type RedoLog interface {
 	KeepRedo(ctx context.Context, node string, seq uint64, until time.Time) error
 }
 
-// redoKept is how long the database keeps records for a destination that fails, or for a node that has stopped. Later, a new set is due.
-const redoKept = 15 * time.Minute
+const (
+	// redoKept is how long the database keeps records for a destination that fails, or for a node that has stopped. Later, a new set is due.
+	redoKept = 15 * time.Minute
+	// redoBacklog is how many records it keeps longer than that, for up to a day. They catch up sooner than the snapshot of a large database.
+	redoBacklog = 20_000
+)
 
 // addRedo reads the transactions that a place lacks. The journals must be sent even if this fails, so it only notes an error.
 func (g *growth) addRedo(ctx context.Context, log RedoLog, sent redolog.Position) {
@@ -87,7 +91,7 @@ func (k *Keeper) trimRedo(ctx context.Context, now time.Time) error {
 		needed = min(needed, at.Seq)
 	}
 	for _, s := range k.sites {
-		if s.needsRedo(now) {
+		if s.needsRedo(now, end.Seq) {
 			needed = min(needed, s.newest().Redo.Seq)
 		}
 	}
@@ -106,8 +110,13 @@ func (k *Keeper) trimRedo(ctx context.Context, now time.Time) error {
 }
 
 // needsRedo reports whether the destination's set can still be continued.
-func (s *site) needsRedo(now time.Time) bool {
+func (s *site) needsRedo(now time.Time, end uint64) bool {
 	st := s.state()
-	givenUp := st.UpdateErr != nil && now.Sub(st.Behind) > redoKept
+	kept := Interval
+	if end > s.newest().Redo.Seq+redoBacklog {
+		kept = redoKept
+	}
+
+	givenUp := st.UpdateErr != nil && now.Sub(st.Complete) > kept
 	return st.Set != "" && !givenUp && !errors.Is(st.UpdateErr, redolog.ErrGap)
 }

@@ -157,8 +157,10 @@ func TestRecordsAreKeptForAnOutageButNotForever(t *testing.T) {
 
 	expect.Outcome(t, "unmounting", os.Rename(n.folder, n.folder+".away"), "")
 	n.flush()
-	expect.Equal(t, "trimmed in an outage", n.trim(redoKept/2), 2)
-	expect.Equal(t, "trimmed after a long outage", n.trim(2*redoKept), 5)
+	expect.Equal(t, "trimmed in a long outage with few changes", n.trim(Interval/2), 2)
+	n.redo.commit(redoBacklog)
+	expect.Equal(t, "trimmed in a short outage with many changes", n.trim(redoKept/2), 2)
+	expect.Equal(t, "trimmed in a long outage with many changes", n.trim(2*redoKept), 5+redoBacklog)
 
 	expect.Outcome(t, "mounting", os.Rename(n.folder+".away", n.folder), "")
 	n.flush()
@@ -416,8 +418,3 @@ func TestUnpackMissesTheLastUpdate(t *testing.T) {
 }
 
 // While a set is due because of a gap, no update keeps the backup current.
-func TestFailedSetIsSoonTriedAgain(t *testing.T) {
-	for failures, want := range map[int]time.Duration{0: checkInterval, 1: firstRetry, 2: 2 * firstRetry, 100: checkInterval} {
-		expect.Equal(t, fmt.Sprint("the pause after failures: ", failures), pauseAfter(failures), want)
-	}
-}

@@ -1,6 +1,7 @@
 package sets
 
 import (
+	"cmp"
 	"context"
 	"encoding/json/v2"
 	"errors"
@@ -35,6 +36,8 @@ type progress struct {
 	Redo    redolog.Position    `json:"redo"`
 	Stale   bool                `json:"stale"`          // a new set is due
 	Alone   bool                `json:"alone,omitzero"` // no older set leads to this one, so it needs a second snapshot
+
+	Behind time.Time `json:"behind,omitzero"` // [State.Complete] while updates fail, so that a restart does not hide that
 }
 
 // continuesAs reports whether another set is of the same history, and for the same recovery keys.
@@ -52,28 +55,12 @@ func (p progress) isAmong(files []string) bool {
 	return slices.Contains(files, labelFile)
 }
 
-// State is how a destination stands, as far as this node knows.
-type State struct {
-	Name string
-	Set  string    // the newest; "": there is none
-	Made time.Time // of that set
-	Size int64     // in bytes
-
-	Damage   string    // what was wrong with the database when that set was made; "": nothing
-	LastGood time.Time // when the last set without damage was made
-
-	Err error // why the last set could not be written, or the place not be read
-
-	UpdateErr error     // why the last update could not be sent
-	Behind    time.Time // since when updates have failed
-}
-
 // site is a destination with what it has.
 type site struct {
 	Destination
 	file  string // of its progress
 	node  string
-	place Place // the destination's, with a limit on the time
+	place *withTimeout // the destination's, with a limit on the time
 
 	// removing has a limit of its own, so that updates continue while a large folder is slowly pruned.
 	removing withTimeout
@@ -85,7 +72,7 @@ type site struct {
 
 	mu       sync.Mutex
 	has      progress
-	failures State
+	observed State // the fields that has lacks
 }
 
 // openSite reads the progress of a destination. If that is missing, damaged or about another place, a new set is due.
@@ -100,7 +87,28 @@ func openSite(d Destination, stateDir, node string) *site {
 	if err != nil || s.has.Address != d.Address {
 		s.has = progress{}
 	}
+	s.observed.Complete = cmp.Or(s.has.Behind, time.Now())
+
+	ctx, cancel := context.WithTimeout(context.Background(), followInterval)
+	defer cancel()
+	s.locate(ctx)
 	return s
+}
+
+// locate notes whether the destination shares a disk with the CA, which changes when a share is mounted or unmounted. A place that does
+// not answer fails the other checks.
+func (s *site) locate(ctx context.Context) {
+	if s.SameDisk == nil {
+		return
+	}
+	sameDisk, err := inTime(ctx, s.place, s.SameDisk)
+	if err != nil {
+		return
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.observed.SameDisk = sameDisk
 }
 
 func (s *site) newest() progress {
@@ -125,8 +133,8 @@ func (s *site) save(p progress) error {
 	return nil
 }
 
-// begin has the updates go to a new set.
-func (s *site) begin(set string, p progress) error {
+// begin has the updates go to a new set, whose snapshot was taken after a time.
+func (s *site) begin(set string, p progress, after time.Time) error {
 	s.sending.Lock()
 	defer s.sending.Unlock()
 
@@ -138,6 +146,10 @@ func (s *site) begin(set string, p progress) error {
 		p.LastGood = s.newest().LastGood
 	}
 
+	// The previous set may have had updates while the snapshot was written.
+	if after.After(s.state().Complete) {
+		s.noteComplete(after)
+	}
 	s.setUpdateFailure(nil)
 	return s.save(p)
 }
@@ -243,33 +255,54 @@ func (s *site) checkMounted(ctx context.Context) error {
 	return err
 }
 
-func (s *site) setFailure(err error) {
+// setFailure notes the outcome of a set or a check, and returns the previous one.
+func (s *site) setFailure(err error) (previous error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.failures.Err = err
+
+	previous = s.observed.Err
+	s.observed.Err = err
+	return previous
 }
 
-// setUpdateFailure notes the outcome of an update, and reports whether it is the first failure in a row.
-func (s *site) setUpdateFailure(err error) (first bool) {
+// setUpdateFailure notes the outcome of an update, and returns the previous one.
+func (s *site) setUpdateFailure(err error) (previous error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	first = err != nil && s.failures.UpdateErr == nil
-	s.failures.UpdateErr = err
-	switch {
-	case first:
-		s.failures.Behind = time.Now()
-	case err == nil:
-		s.failures.Behind = time.Time{}
+	previous = s.observed.UpdateErr
+	s.observed.UpdateErr = err
+	return previous
+}
+
+// noteComplete notes that the destination has all changes up to a time.
+func (s *site) noteComplete(at time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	s.observed.Complete = at
+}
+
+// rememberBehind saves since when updates have failed, or that they no longer do. The caller holds s.sending.
+func (s *site) rememberBehind() error {
+	var behind time.Time
+	if st := s.state(); st.UpdateErr != nil {
+		behind = st.Complete
 	}
-	return first
+
+	has := s.newest()
+	if has.Behind.Equal(behind) {
+		return nil
+	}
+	has.Behind = behind
+	return s.save(has)
 }
 
 func (s *site) state() State {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	st := s.failures
+	st := s.observed
 	st.Name = s.Name
 	st.Set = s.has.Set
 	st.Made = s.has.Made

@@ -267,7 +267,7 @@ func (u *updater) openFile(ctx context.Context, set Set, name string) (opened up
 
 	plain, err := decrypt(bytes.NewReader(encrypted), u.options.Keys)
 	if err == nil {
-		err = json.UnmarshalRead(plain, &opened)
+		opened, err = readUpdate(plain)
 	}
 	if err == nil {
 		err = opened.check(u.secret, set)

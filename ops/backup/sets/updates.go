@@ -1,12 +1,15 @@
 package sets
 
 import (
+	"bufio"
 	"bytes"
+	"compress/gzip"
 	"context"
 	"crypto/subtle"
 	"encoding/json/v2"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -135,14 +138,38 @@ func (u update) encrypt(keys []age.Recipient) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := json.MarshalWrite(w, u); err != nil {
+
+	compressed, err := gzip.NewWriterLevel(w, gzip.BestSpeed)
+	if err != nil {
 		return nil, err
 	}
-	if err := w.Close(); err != nil {
+	if err := json.MarshalWrite(compressed, u); err != nil {
+		return nil, err
+	}
+	if err := errors.Join(compressed.Close(), w.Close()); err != nil {
 		return nil, err
 	}
 	return out.Bytes(), nil
 }
+
+// readUpdate decodes a decrypted update. Up to format version 5, updates were not compressed.
+func readUpdate(plain io.Reader) (u update, err error) {
+	buffered := bufio.NewReader(plain)
+	if first, _ := buffered.Peek(1); string(first) == "{" {
+		err = json.UnmarshalRead(buffered, &u)
+		return u, err
+	}
+
+	text, err := gzip.NewReader(buffered)
+	if err != nil {
+		return u, err
+	}
+	err = json.UnmarshalRead(io.LimitReader(text, maxUpdate), &u)
+	return u, err
+}
+
+// maxUpdate is far above the size of any update. It limits the memory that a forged one can take.
+const maxUpdate = 1 << 30
 
 // check refuses an update that another server has written, or that was moved from another set.
 func (u update) check(secret string, set Set) error {

@@ -177,6 +177,9 @@ func lacks(cfg *config.Config, userList quorum.UserList, made server.Created) (l
 	if len(cfg.Backup.To) == 0 && !cfg.Backup.External {
 		lacks = append(lacks, "daily backups of its database: see chancery backup --help")
 	}
+	if cfg.BacksUpToOwnDisk() {
+		lacks = append(lacks, "backups on another disk, so they are lost with this one: add a bucket or a mount of another site to backup.to")
+	}
 
 	switch {
 	case len(userList.ShareHolders()) == userList.Quorum:

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -18,6 +19,7 @@ import (
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
 	"chancery/internal/safefile"
+	"chancery/ops/backup/sets"
 )
 
 func moveDatabaseCommand() *cobra.Command {
@@ -86,6 +88,11 @@ func (m databaseMove) run(ctx context.Context, out io.Writer) error {
 		return err
 	}
 	defer journal.Close()
+
+	// The server's backups will work in another folder from now on.
+	if err := sets.RemoveCopies(filepath.Dir(file)); err != nil {
+		return err
+	}
 
 	entries, err := m.move(ctx, file)
 	if err != nil {
