@@ -41,7 +41,7 @@ func newBackedUp(t testing.TB, database string, nodes int, destination string, m
 	return b
 }
 
-func toFolder(folder string) string { return fmt.Sprintf("{name: other-site, folder: %s}", folder) }
+func toFolder(folder string) string { return fmt.Sprintf("{name: other-site, folder: %s, copied_elsewhere: true}", folder) }
 
 // recoverOn runs chancery recover with a node's settings.
 func (b *backedUp) recoverOn(node *site.KMS, want int, args ...string) string {

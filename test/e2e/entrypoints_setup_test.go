@@ -130,7 +130,7 @@ public_http_url: http://localhost@HTTP@
 database: @DATABASE@
 cfssl_auth: true
 archive: {after: 90d, folder: @DIR@/archive}
-backup: {encrypt_to: [@DIR@/recovery.key.pub], to: [{name: other-site, folder: @DIR@/backups}]}
+backup: {encrypt_to: [@DIR@/recovery.key.pub], to: [{name: other-site, folder: @DIR@/backups, copied_elsewhere: true}]}
 sealing: {timeout: 30s}
 signing:
   allow_networks: [127.0.0.0/8]

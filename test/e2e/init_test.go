@@ -35,7 +35,8 @@ func newFounded(t *testing.T) *founded {
 		program.Must(t, nil, p.Bin, "people", "new-key", name, "--out", p.path(name+".pem"))
 	}
 	program.Must(t, nil, p.Bin, "backup", "new-key", "--out", p.path("recovery.key"))
-	p.configure(p.tokens["far"], "backup:\n  encrypt_to: ["+p.path("recovery.key.pub")+"]\n  to: [{name: site, folder: "+t.TempDir()+"}]\n")
+	p.configure(p.tokens["far"], "backup:\n  encrypt_to: ["+p.path("recovery.key.pub")+"]\n"+
+		"  to: [{name: site, folder: "+t.TempDir()+", copied_elsewhere: true}]\n")
 	return p
 }
 

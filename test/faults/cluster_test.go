@@ -186,7 +186,7 @@ database: %[7]s
 ledger: {journal: %[8]s/journal/intents, sweep: 1s}
 archive: {after: 5s, folder: %[9]s/archive-link}
 sealing: {timeout: 30s}
-backup: {encrypt_to: [%[9]s/recovery.key.pub], to: [{name: other-site, folder: %[9]s/backups}]}
+backup: {encrypt_to: [%[9]s/recovery.key.pub], to: [{name: other-site, folder: %[9]s/backups, copied_elsewhere: true}]}
 hsm:
   signer: child
   backup_dir: %[8]s/manifests

@@ -66,7 +66,8 @@ func newOnKMS(t *testing.T) *onKMS {
 	program.Must(t, nil, p.Bin, "backup", "new-key", "--out", p.path("recovery.key"))
 	program.Must(t, nil, "chmod", "644", p.path("recovery.key.pub"))
 	program.Must(t, nil, "install", "-d", "-o", site.ServerUser, p.path("backups"))
-	p.More = fmt.Sprintf("backup:\n  encrypt_to: [%s]\n  to: [{name: far, folder: %s}]\n", p.path("recovery.key.pub"), p.path("backups"))
+	p.More = fmt.Sprintf("backup:\n  encrypt_to: [%s]\n  to: [{name: far, folder: %s, copied_elsewhere: true}]\n",
+		p.path("recovery.key.pub"), p.path("backups"))
 
 	dns := nameserver.New(t)
 	dns.Set("www.example.lab", "127.0.0.1")

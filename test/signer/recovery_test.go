@@ -39,7 +39,8 @@ func prepareBackups(t *testing.T) *backedUp {
 	program.Must(t, nil, p.Bin, "backup", "new-key", "--out", b.key)
 	program.Must(t, nil, "chmod", "644", b.key+".pub")
 	program.Must(t, nil, "install", "-d", "-o", "nobody", filepath.Join(p.Dir, "backups"))
-	p.More = fmt.Sprintf("backup:\n  encrypt_to: [%s.pub]\n  to: [{name: other-site, folder: %s/backups}]\n", b.key, p.Dir)
+	p.More = fmt.Sprintf("backup:\n  encrypt_to: [%s.pub]\n  to: [{name: other-site, folder: %s/backups, copied_elsewhere: true}]\n",
+		b.key, p.Dir)
 	p.Reconfigure()
 	return b
 }

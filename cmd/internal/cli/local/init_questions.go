@@ -118,8 +118,8 @@ func (in *initCA) questions(p *install.Plan) []question {
 				p.Database, err = install.ParseDatabase(answer)
 				return err
 			}},
-		{flag: "backup-to", required: true, given: fixed(m.backupTo), suggest: fixed(install.PackagedBackups),
-			text: "The folder for backups, best a mount of another site",
+		{flag: "backup-to", required: true, given: fixed(m.backupTo),
+			text: "A mount of another site or a bucket for the backups, or " + install.PackagedBackups + " for a trial",
 			accept: func(answer string) (err error) {
 				p.Backup, err = install.ParseBackup(answer)
 				return err

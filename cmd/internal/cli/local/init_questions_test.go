@@ -36,7 +36,7 @@ func TestInitAsksAgainAfterAMistake(t *testing.T) {
 	var in initCA
 	plan, asked, err := interviewed(t, &in, "--organization Lab",
 		"http://ca", "https://CA.lab.internal/", "", "acme; Signing", "", "SoftHSM", "", "", "ada",
-		"alice, bob", "alice, bob, ada", "alice, bob, carol", "maybe", "Y", "", "")
+		"alice, bob", "alice, bob, ada", "alice, bob, carol", "maybe", "Y", "", "", install.PackagedBackups)
 	expect.ErrorIs(t, "the interview", err, nil)
 
 	expect.Lacks(t, "the questions", asked, "organization")
