@@ -14,6 +14,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/credentials"
@@ -44,6 +45,8 @@ type S3 struct {
 	base        *url.URL // with the prefix too
 	credentials credentialSource
 	mistake     error
+
+	unconditional atomic.Bool // the store does not implement If-None-Match
 }
 
 // Mistake returns what in the configuration file would make Amazon refuse every request, or nil. It explains those refusals, and is not an
@@ -135,7 +138,42 @@ func checkAtAmazon(base *url.URL, b Bucket) error {
 const crlCaching = "public, max-age=60, must-revalidate"
 
 // Put implements [Target].
-func (b *S3) Put(ctx context.Context, f File) error {
+func (b *S3) Put(ctx context.Context, f File) error { return b.put(ctx, f, nil) }
+
+// Create stores a file that is never replaced. It succeeds if the same content is there already, because the answer to an earlier attempt
+// may have been lost (Amazon S3 User Guide, "How to prevent object overwrites with conditional writes").
+func (b *S3) Create(ctx context.Context, f File) error {
+	if b.unconditional.Load() {
+		return b.Put(ctx, f)
+	}
+
+	err := b.put(ctx, f, aws.String("*"))
+	refused, ok := errors.AsType[*statusError](err)
+	switch {
+	case !ok:
+		return err
+	case refused.status == http.StatusNotImplemented, refused.code == "NotImplemented":
+		err := b.Put(ctx, f)
+		b.unconditional.Store(err == nil)
+		return err
+	case refused.status != http.StatusPreconditionFailed:
+		return err
+	}
+
+	stored, err := b.Get(ctx, f.Name)
+	if err != nil {
+		return fmt.Errorf("it exists already, and cannot be read: %w", err)
+	}
+	if !bytes.Equal(stored, f.Bytes) {
+		return errors.New("it exists already with other content, and is never replaced")
+	}
+	return nil
+}
+
+func (b *S3) put(ctx context.Context, f File, ifNoneMatch *string) error {
+	ctx, cancel := context.WithTimeout(ctx, operationTime)
+	defer cancel()
+
 	signed, err := b.signing(ctx)
 	if err != nil {
 		return err
@@ -150,6 +188,7 @@ func (b *S3) Put(ctx context.Context, f File) error {
 		Body:        bytes.NewReader(f.Bytes),
 		ContentType: aws.String(contentType(f.Name)),
 		ContentMD5:  aws.String(base64.StdEncoding.EncodeToString(checksum[:])),
+		IfNoneMatch: ifNoneMatch,
 	}
 	if isCRL(f.Name) {
 		upload.CacheControl = aws.String(crlCaching)
@@ -174,6 +213,9 @@ func (b *S3) Get(ctx context.Context, name string) ([]byte, error) {
 }
 
 func (b *S3) getOnce(ctx context.Context, name string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, operationTime)
+	defer cancel()
+
 	signed, err := b.signing(ctx)
 	if err != nil {
 		return nil, err

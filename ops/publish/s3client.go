@@ -1,12 +1,19 @@
 package publish
 
 import (
+	"bytes"
 	"context"
+	"crypto/tls"
+	"errors"
+	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/aws/ratelimit"
+	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/smithy-go"
@@ -25,13 +32,46 @@ func newS3Client(endpoint *url.URL, region string, g *egress.Guard) *s3.Client {
 		EndpointResolverV2: oneHost{url.URL{Scheme: endpoint.Scheme, Host: endpoint.Host}, region},
 		HTTPSignerV4:       freshSigner{},
 		APIOptions:         []func(*middleware.Stack) error{signContent, plainRequests},
-		Retryer:            aws.NopRetryer{}, // all callers try again, at their own pace
+		Retryer:            newRetryer(),
 
 		// Many stores know neither the newer checksums, which come in a trailer, nor "Expect: 100-continue".
 		RequestChecksumCalculation:   aws.RequestChecksumCalculationWhenRequired,
 		ResponseChecksumValidation:   aws.ResponseChecksumValidationWhenRequired,
 		ContinueHeaderThresholdBytes: -1,
 	})
+}
+
+// A request is sent up to maxAttempts times, as Amazon S3's "Error best practices" ask. Longer outages are left to the callers, which
+// report them meanwhile.
+const (
+	maxAttempts = 4
+	maxPause    = 2 * time.Second
+
+	// operationTime bounds all attempts together. It exceeds the time of one attempt, whose error names the host.
+	operationTime = sendTime + 5*time.Second
+)
+
+func newRetryer() aws.Retryer {
+	return retry.NewStandard(func(o *retry.StandardOptions) {
+		o.MaxAttempts = maxAttempts
+		o.MaxBackoff = maxPause
+		o.RateLimiter = ratelimit.None // an outage would use up the library's quota, and the first errors after it would not be retried
+
+		o.Retryables = slices.Concat([]retry.IsErrorRetryable{retry.IsErrorRetryableFunc(isFinal)}, o.Retryables, []retry.IsErrorRetryable{
+			retry.RetryableHTTPStatusCode{Codes: map[int]struct{}{http.StatusTooManyRequests: {}}}, // other stores' SlowDown
+			retry.RetryableErrorCode{Codes: map[string]struct{}{"ConditionalRequestConflict": {}}}, // S3 API reference, PutObject
+		})
+	})
+}
+
+// isFinal excludes the failures to send that another attempt would only repeat, or has no time for.
+func isFinal(err error) aws.Ternary {
+	_, isTooLarge := errors.AsType[*http.MaxBytesError](err)
+	_, isUntrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	if isTooLarge || isUntrusted || errors.Is(err, egress.ErrForbidden) || errors.Is(err, context.DeadlineExceeded) {
+		return aws.FalseTernary
+	}
+	return aws.UnknownTernary
 }
 
 // bucketInKey stands for the bucket, which the library requires and [oneHost] ignores. The key holds the whole path instead, so
@@ -102,10 +142,17 @@ func (l limitedAnswers) Do(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 
-	limit := int64(maxErrorText)
-	if r.Method == http.MethodGet && answer.StatusCode == http.StatusOK {
-		limit = maxFile
+	if r.Method != http.MethodGet || answer.StatusCode != http.StatusOK {
+		answer.Body = http.MaxBytesReader(nil, answer.Body, maxErrorText)
+		return answer, nil
 	}
-	answer.Body = http.MaxBytesReader(nil, answer.Body, limit)
+
+	// The library repeats a request whose connection breaks only until it has handed out the body.
+	defer answer.Body.Close()
+	content, err := io.ReadAll(http.MaxBytesReader(nil, answer.Body, maxFile))
+	if err != nil {
+		return nil, err
+	}
+	answer.Body = io.NopCloser(bytes.NewReader(content))
 	return answer, nil
 }

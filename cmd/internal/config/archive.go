@@ -127,15 +127,15 @@ func (c *ArchiveConfig) Open(g *egress.Guard) (*archive.Archive, error) {
 	return archive.New(bucket{target}), nil
 }
 
-// bucket is an [archive.Store].
-type bucket struct{ publish.Target }
+// bucket is an [archive.Store] and a [sets.Place]. Neither replaces a file.
+type bucket struct{ *publish.S3 }
 
 func (b bucket) Put(ctx context.Context, name string, data []byte) error {
-	return b.Target.Put(ctx, publish.File{Name: name, Bytes: data})
+	return b.Create(ctx, publish.File{Name: name, Bytes: data})
 }
 
 func (b bucket) Get(ctx context.Context, name string) ([]byte, error) {
-	data, err := b.Target.Get(ctx, name)
+	data, err := b.S3.Get(ctx, name)
 	if errors.Is(err, publish.ErrAbsent) {
 		return nil, fs.ErrNotExist
 	}

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -16,7 +15,6 @@ import (
 	"chancery/internal/period"
 	"chancery/internal/textfile"
 	"chancery/ops/backup/sets"
-	"chancery/ops/publish"
 )
 
 // BackupConfig says where the daily backup of the database and the journals goes.
@@ -215,17 +213,7 @@ func (d DestinationConfig) open(g *egress.Guard) (sets.Destination, error) {
 		return sets.Destination{}, err
 	}
 	address := strings.Join([]string{d.S3.Endpoint, d.S3.Bucket, d.S3.Prefix}, "/")
-	return sets.Destination{Name: d.Name, Address: address, Place: listedBucket{bucket{target}, target}}, nil
-}
-
-// listedBucket is a [sets.Place].
-type listedBucket struct {
-	bucket
-	s3 *publish.S3
-}
-
-func (b listedBucket) List(ctx context.Context, folder string) ([]string, error) {
-	return b.s3.List(ctx, folder)
+	return sets.Destination{Name: d.Name, Address: address, Place: bucket{target}}, nil
 }
 
 // BackupWorkDir returns where the database is copied to while a set is written. The copy is in clear, so it stays beside a SQLite

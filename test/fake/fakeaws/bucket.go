@@ -52,6 +52,10 @@ func (a *Account) serveObject(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case r.Method == http.MethodPut && r.Header.Get("Content-MD5") != base64.StdEncoding.EncodeToString(checksum[:]):
 		refuse(http.StatusBadRequest, "InvalidRequest")
+	case r.Method == http.MethodPut && r.Header.Get("If-None-Match") != "" && r.Header.Get("If-None-Match") != "*":
+		refuse(http.StatusNotImplemented, "NotImplemented")
+	case r.Method == http.MethodPut && r.Header.Get("If-None-Match") == "*" && exists:
+		refuse(http.StatusPreconditionFailed, "PreconditionFailed")
 	case r.Method == http.MethodPut:
 		a.objects[r.URL.Path] = body
 	case r.URL.Query().Get("list-type") == "2":
@@ -77,7 +81,7 @@ func (a *Account) list(w http.ResponseWriter, r *http.Request) {
 		if folder, _, below := strings.Cut(rest, delimiter); below && delimiter != "" {
 			rest = folder + delimiter
 		}
-		if ok && prefix+rest > query.Get("continuation-token") {
+		if ok && prefix+rest > max(query.Get("continuation-token"), query.Get("start-after")) {
 			found = append(found, prefix+rest)
 		}
 	}
