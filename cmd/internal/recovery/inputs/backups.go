@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -58,7 +57,8 @@ func checkNamed(s Search, all []candidate) error {
 	return nil
 }
 
-// AddDestinations opens the backups at the destinations of the configuration. They may be lost with the rest, which is not an error.
+// AddDestinations opens the backups at the destinations of the configuration. It stops at a destination that cannot be listed, which
+// may have the newest backup. Only the operator can know that it is lost.
 func (r *Set) AddDestinations(ctx context.Context, destinations []sets.Destination) error {
 	if r.search.OnlyNamed && r.Backup != nil {
 		return nil
@@ -72,11 +72,9 @@ func (r *Set) AddDestinations(ctx context.Context, destinations []sets.Destinati
 
 		found, err := r.find(ctx, d.Place, d.Name)
 		switch {
-		case errors.Is(err, sets.ErrUnfetched), errors.Is(err, fs.ErrPermission), sets.IsLocal(err):
+		case err != nil:
 			return fmt.Errorf("the backups in %s cannot be read: %w. Fix that and try again, or remove the destination from "+
 				"backup.to if it will never be readable", d.Name, err)
-		case err != nil:
-			r.noteUnused("the backups in %s cannot be read: %v", d.Name, err)
 		case len(found) == 0 && r.Backup == nil:
 			r.noteUnused("%s (%s) holds no backup; if it is a share, is it mounted?", d.Name, d.Address)
 		}
