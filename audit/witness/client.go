@@ -107,6 +107,9 @@ func (w Witness) cosignatureIn(lines, signed string) (string, error) {
 	return fmt.Sprintf("\u2014 %s %s\n", opened.Sigs[0].Name, opened.Sigs[0].Base64), nil
 }
 
+// ErrNoCheckpoint means that a witness is reachable, but does not know the log or does not show its checkpoints.
+var ErrNoCheckpoint = errors.New("it shows no checkpoint of this audit log")
+
 // LastCosigned returns the newest checkpoint of a log that the witness has cosigned, and when it did so. The log's own signatures on it are
 // not verified. Witnesses need not offer this at their submission prefix (C2SP tlog-witness, "monitoring prefix").
 func (w Witness) LastCosigned(ctx context.Context, client *http.Client, origin string) (signed string, at time.Time, err error) {
@@ -120,6 +123,10 @@ func (w Witness) LastCosigned(ctx context.Context, client *http.Client, origin s
 		return "", at, err
 	}
 	defer response.Body.Close()
+
+	if response.StatusCode == http.StatusNotFound || response.StatusCode == http.StatusMethodNotAllowed {
+		return "", at, ErrNoCheckpoint
+	}
 
 	answer, err := io.ReadAll(io.LimitReader(response.Body, maxAnswer))
 	if err != nil {

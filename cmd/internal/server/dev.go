@@ -113,6 +113,7 @@ func (d *DevCA) Run(ctx context.Context, o Options) error {
 	defer l.close()
 
 	n.dev = true
+	n.sockets = l
 	n.settings = []string{d.path("chancery.yaml"), d.Overlay}
 	n.reload = func() (*config.Config, error) { return config.Load(d.path("chancery.yaml"), d.Overlay) }
 	if err := checkNoListsPending(cfg); err != nil {

@@ -35,6 +35,8 @@ type node struct {
 	rootsFile  string // is kept up to date with what clients of dev must trust; "": none
 	log        *slog.Logger
 
+	sockets listeners // of a server, which answers there while its start waits
+
 	founders *quorum.UserList // the officers that the operator has given to init; nil in any other command
 }
 

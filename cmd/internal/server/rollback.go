@@ -1,14 +1,17 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -16,6 +19,7 @@ import (
 	"chancery/audit"
 	"chancery/audit/witness"
 	"chancery/cmd/internal/config"
+	"chancery/dbstore"
 	"chancery/internal/exit"
 	"chancery/internal/safefile"
 	"chancery/ops/backup/sets"
@@ -25,10 +29,12 @@ import (
 // better. They hold the signed checkpoints of every node, and one that the audit log does not continue stops the server.
 
 const (
-	// rollbackWait is how long a start waits for them. A CA must be able to start without them.
+	// rollbackWait is how long a start waits for further sources once it could go on.
 	rollbackWait = 10 * time.Second
 	// rollbackInterval is how often a running server looks, in case they were unreachable, or the snapshot included its memory.
 	rollbackInterval = 30 * time.Second
+	// rollbackRetry is how soon a source that has failed is asked again.
+	rollbackRetry = 5 * time.Second
 )
 
 // keptCheckpoint is a checkpoint from outside this machine, which is not verified yet.
@@ -41,40 +47,82 @@ type lastRecovery struct {
 	at     time.Time
 }
 
-// checkpointSource returns the newest checkpoints that a destination or a witness has got since the last recovery.
-type checkpointSource func(context.Context, lastRecovery) ([]keptCheckpoint, error)
+// checkpointSource is a backup destination or a witness.
+type checkpointSource struct {
+	name string
 
-func (s *storage) backupSource(d sets.Destination) checkpointSource {
-	watcher := sets.NewWatcher(d.Place, fmt.Sprintf("%x", [32]byte(s.ledger.ID())), s.secret, s.ledger.HasSigned)
-	return func(ctx context.Context, last lastRecovery) (kept []keptCheckpoint, err error) {
-		found, err := watcher.Newest(ctx, last.number)
-		for _, c := range found {
+	// ask passes on the newest checkpoints that the source has got since the last recovery, each as it arrives. An error means that there
+	// may be newer ones.
+	ask func(ctx context.Context, last lastRecovery, arrived func(keptCheckpoint)) error
+
+	// used is set if the source may have such a checkpoint. A new source does not hold up a start, so that a mistake in its settings
+	// stops nothing.
+	used bool
+	// local is set for a folder that a snapshot would have reverted too. It can prove a rollback, but cannot rule one out.
+	local bool
+}
+
+func (s *storage) backupSource(d sets.Destination, last lastRecovery) checkpointSource {
+	stateDir := filepath.Dir(s.cfg.Ledger.Journal)
+	watched := sets.Watched{
+		Ledger: fmt.Sprintf("%x", [32]byte(s.ledger.ID())), Secret: s.secret, IsSigned: s.ledger.HasSigned, SeveralNodes: s.db.Shared(),
+	}
+	watched.Written = sets.HasWritten(d, stateDir, watched.Ledger, last.number)
+	watcher := sets.NewWatcher(d.Place, watched)
+
+	ask := func(ctx context.Context, last lastRecovery, arrived func(keptCheckpoint)) error {
+		return watcher.Newest(ctx, last.number, func(c sets.Checkpoint) {
 			// A recovery from an older backup can repeat the number of an earlier recovery.
-			if c.Made.Before(last.at.Truncate(time.Second)) {
-				continue
+			if !c.Made.Before(last.at.Truncate(time.Second)) {
+				arrived(keptCheckpoint{c.Note, fmt.Sprintf("backup %s in %s", c.Set, d.Name)})
 			}
-			kept = append(kept, keptCheckpoint{c.Note, fmt.Sprintf("backup %s in %s", c.Set, d.Name)})
-		}
-		return kept, err
+		})
+	}
+
+	_, isFolder := d.Place.(sets.Folder)
+	return checkpointSource{
+		name: "backup destination " + d.Name, ask: ask,
+		used: watched.Written || watched.SeveralNodes, local: isFolder && sameFileSystem(d.Address, stateDir),
 	}
 }
 
-func (s *storage) witnessSource(w witness.Witness, client *http.Client) checkpointSource {
-	return func(ctx context.Context, last lastRecovery) ([]keptCheckpoint, error) {
+func sameFileSystem(a, b string) bool {
+	var ofA, ofB syscall.Stat_t
+	return syscall.Stat(a, &ofA) == nil && syscall.Stat(b, &ofB) == nil && ofA.Dev == ofB.Dev
+}
+
+func (s *storage) witnessSource(ctx context.Context, w witness.Witness, client *http.Client, last lastRecovery) checkpointSource {
+	name := "witness " + w.Key.Name()
+	ask := func(ctx context.Context, last lastRecovery, arrived func(keptCheckpoint)) error {
 		note, cosigned, err := w.LastCosigned(ctx, client, s.ledger.Origin())
+		if errors.Is(err, witness.ErrNoCheckpoint) {
+			return nil
+		}
 		if err != nil {
-			return nil, err
+			return err
 		}
 
 		// Anybody can have a witness cosign an abandoned checkpoint again, until it has accepted the recovery.
 		if last.number > 0 {
 			accepted, err := s.acceptedRecovery(ctx, w, last)
 			if err != nil || !cosigned.After(accepted) {
-				return nil, err
+				return onlyOutage(err)
 			}
 		}
-		return []keptCheckpoint{{note, "witness " + w.Key.Name()}}, nil
+		arrived(keptCheckpoint{note, name})
+		return nil
 	}
+
+	_, err := s.acceptedRecovery(ctx, w, last)
+	return checkpointSource{name: name, ask: ask, used: err == nil || onlyOutage(err) != nil}
+}
+
+// onlyOutage returns an error of the database that may pass. Any other error is a verdict on a checkpoint.
+func onlyOutage(err error) error {
+	if dbstore.IsTransient(err) || errors.Is(err, context.Canceled) {
+		return err
+	}
+	return nil
 }
 
 // acceptedRecovery returns a time at which a witness has cosigned a checkpoint that includes the last recovery.
@@ -85,23 +133,25 @@ func (s *storage) acceptedRecovery(ctx context.Context, w witness.Witness, last 
 		return time.Time{}, err
 	}
 	if err := s.ledger.CheckContinues(ctx, stored.Note); err != nil {
-		return time.Time{}, fmt.Errorf("witness %s has not accepted the last recovery: %v", w.Key.Name(), err)
+		return time.Time{}, fmt.Errorf("witness %s has not accepted the last recovery: %w", w.Key.Name(), err)
 	}
 	return w.CosignedAt(stored.Note)
 }
 
-func (s *storage) findCheckpointSources() error {
+func (s *storage) findCheckpointSources(ctx context.Context) error {
+	last, _ := s.lastRecovery(ctx) // its time is not needed here, and each question to a source reports the error
+
 	destinations, err := s.cfg.BackupDestinations(s.network)
 	if err != nil {
 		return err
 	}
 	for _, d := range destinations {
-		s.checkpointSources = append(s.checkpointSources, s.backupSource(d))
+		s.checkpointSources = append(s.checkpointSources, s.backupSource(d, last))
 	}
 
 	witnesses, client, err := s.configuredWitnesses()
 	for _, w := range witnesses {
-		s.checkpointSources = append(s.checkpointSources, s.witnessSource(w, client))
+		s.checkpointSources = append(s.checkpointSources, s.witnessSource(ctx, w, client, last))
 	}
 	return err
 }
@@ -137,45 +187,53 @@ func (s *storage) checkForRollback(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := s.refuseIfProved(ctx, keptCheckpoint{note, RollbackProof(s.cfg)}); err != nil {
+	if err := refuseIfProved(keptCheckpoint{note, RollbackProof(s.cfg)}, s.ledger.CheckContinues(ctx, note)); err != nil {
 		return err
 	}
 
-	if err := s.findCheckpointSources(); err != nil {
+	if err := s.findCheckpointSources(ctx); err != nil {
 		return err
 	}
-	waiting, cancel := context.WithTimeout(ctx, rollbackWait)
-	defer cancel()
-	return s.compareWithSources(waiting)
+	return s.awaitSources(ctx)
 }
 
-// watchForRollback returns an error, which stops the server, once a rollback is proved.
+// watchForRollback returns an error, which stops the server, once a rollback is proved. Health checks report a source that fails.
 func (s *storage) watchForRollback(ctx context.Context) error {
-	for len(s.checkpointSources) > 0 {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-time.After(rollbackInterval):
-		}
-
-		if err := s.compareWithSources(ctx); err != nil {
-			return err
-		}
-	}
-	return nil
+	return s.askSources(ctx, func(int, answer) {})
 }
 
-// compareWithSources returns an error only for a proven rollback. Health checks report a database or a source that fails.
-func (s *storage) compareWithSources(ctx context.Context) error {
-	last, err := s.lastRecovery(ctx)
-	if err != nil {
-		s.log.Debug("the audit log cannot be checked for a rollback", "err", err)
-		return nil
-	}
+// answer is what a source has said. The zero value means that it has not finished yet.
+type answer struct {
+	finished bool
+	failure  error // why it may have newer checkpoints than it has shown
+	agrees   bool  // it has shown a checkpoint, and the audit log continues all that it has shown
+}
 
+// askSources asks each source again and again, until ctx is done or a rollback is proved.
+func (s *storage) askSources(ctx context.Context, report func(source int, a answer)) error {
 	group, ctx := errgroup.WithContext(ctx)
-	for _, source := range s.checkpointSources {
-		group.Go(func() error { return s.compareWith(ctx, source, last) })
+	for i, source := range s.checkpointSources {
+		group.Go(func() error {
+			for {
+				a, proof := s.compareWith(ctx, source)
+				if proof != nil {
+					return proof
+				}
+				report(i, a)
+
+				wait := rollbackInterval
+				if a.failure != nil {
+					wait = rollbackRetry
+					s.log.Debug("a source of checkpoints has failed", "source", source.name, "err", a.failure)
+				}
+
+				select {
+				case <-ctx.Done():
+					return nil
+				case <-time.After(wait):
+				}
+			}
+		})
 	}
 	return group.Wait()
 }
@@ -194,23 +252,38 @@ func (s *storage) lastRecovery(ctx context.Context) (lastRecovery, error) {
 	return lastRecovery{number: len(entries), entry: index, at: entry.Time}, err
 }
 
-func (s *storage) compareWith(ctx context.Context, source checkpointSource, last lastRecovery) error {
-	found, err := source(ctx, last)
+// compareWith asks a source once. It returns an error only for a proven rollback, and does so at the first proof.
+func (s *storage) compareWith(ctx context.Context, source checkpointSource) (a answer, proof error) {
+	a.finished = true
+	last, err := s.lastRecovery(ctx)
 	if err != nil {
-		s.log.Debug("a backup or a witness supplies no checkpoint", "err", err)
+		a.failure = fmt.Errorf("reading the last recovery from the audit log: %w", err)
+		return a, nil
 	}
 
-	for _, checkpoint := range found {
-		if proof := s.refuseIfProved(ctx, checkpoint); proof != nil {
-			s.ledger.Halt(proof)
-			return errors.Join(proof, safefile.Write(RollbackProof(s.cfg), []byte(checkpoint.note+"\n"), 0o600))
+	asking, stop := context.WithCancel(ctx)
+	defer stop()
+
+	err = source.ask(asking, last, func(checkpoint keptCheckpoint) {
+		if proof != nil {
+			return
 		}
-	}
-	return nil
+
+		err := s.ledger.CheckContinues(ctx, checkpoint.note)
+		if refusal := refuseIfProved(checkpoint, err); refusal != nil {
+			s.ledger.Halt(refusal)
+			proof = errors.Join(refusal, safefile.Write(RollbackProof(s.cfg), []byte(checkpoint.note+"\n"), 0o600))
+			stop()
+		}
+		a.agrees = a.agrees || err == nil
+		a.failure = cmp.Or(a.failure, onlyOutage(err))
+	})
+	a.failure = cmp.Or(a.failure, err)
+	return a, proof
 }
 
-func (s *storage) refuseIfProved(ctx context.Context, checkpoint keptCheckpoint) error {
-	err := s.ledger.CheckContinues(ctx, checkpoint.note)
+// refuseIfProved takes the result of [audit.Ledger.CheckContinues].
+func refuseIfProved(checkpoint keptCheckpoint, err error) error {
 	if _, proved := errors.AsType[audit.RollbackError](err); !proved {
 		return nil
 	}

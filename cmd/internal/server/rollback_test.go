@@ -7,6 +7,7 @@ import (
 	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -76,10 +77,71 @@ func (l *softLog) signed(size uint64) string {
 }
 
 func (l *softLog) compareWithNote(signed string) error {
-	source := func(context.Context, lastRecovery) ([]keptCheckpoint, error) {
-		return []keptCheckpoint{{signed, "the backup"}}, nil
+	_, proof := l.compareWith(l.t.Context(), checkpointSource{ask: showing(signed, nil)})
+	return proof
+}
+
+// showing returns the question to a source that shows a checkpoint, and then ends with an error or without.
+func showing(signed string, err error) func(context.Context, lastRecovery, func(keptCheckpoint)) error {
+	return func(_ context.Context, _ lastRecovery, arrived func(keptCheckpoint)) error {
+		arrived(keptCheckpoint{signed, "the backup"})
+		return err
 	}
-	return l.compareWith(l.t.Context(), source, lastRecovery{})
+}
+
+func TestOnlyACompleteAnswerFromElsewhereEndsTheWait(t *testing.T) {
+	l := newSoftLog(t)
+	outage := errors.New("an outage")
+	down := checkpointSource{name: "down", used: true, ask: showing("", outage)}
+
+	for name, c := range map[string]struct {
+		sources []checkpointSource
+		want    []string
+	}{
+		"a source is down":        {[]checkpointSource{down}, []string{"down"}},
+		"another one agrees":      {[]checkpointSource{down, {ask: showing(l.signed(1), nil)}}, nil},
+		"another one is local":    {[]checkpointSource{down, {local: true, ask: showing(l.signed(1), nil)}}, []string{"down"}},
+		"another one is empty":    {[]checkpointSource{down, {ask: showing("", nil)}}, []string{"down"}},
+		"another one is partial":  {[]checkpointSource{down, {ask: showing(l.signed(1), outage)}}, []string{"down"}},
+		"the only one is local":   {[]checkpointSource{{used: true, local: true, ask: showing(l.signed(1), nil)}}, nil},
+		"the only one is new":     {[]checkpointSource{{ask: showing("", outage)}}, nil},
+		"the only one knows none": {[]checkpointSource{{used: true, ask: showing("", nil)}}, nil},
+	} {
+		answers := &sourceAnswers{sources: c.sources, answers: make([]answer, len(c.sources))}
+		for i, source := range c.sources {
+			answers.report(i, must(l.compareWith(t.Context(), source)))
+		}
+
+		missing, _, _ := answers.missing()
+		expect.Equal(t, "the missing sources if "+name, missing, c.want)
+	}
+}
+
+func TestProofCountsBeforeItsSourceHasFinished(t *testing.T) {
+	l := newSoftLog(t)
+	hangs := func(ctx context.Context, _ lastRecovery, arrived func(keptCheckpoint)) error {
+		arrived(keptCheckpoint{l.signed(8), "the backup"})
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	l.checkpointSources = []checkpointSource{{ask: hangs}}
+	expect.Error(t, "a start", l.awaitSources(t.Context()), "rolled back")
+}
+
+func TestConfirmationCountsOnlyForTheStartThatWaits(t *testing.T) {
+	l := newSoftLog(t)
+	expect.Error(t, "a confirmation in advance", ConfirmNoRollback(l.cfg), "no server")
+
+	question := must(askOperator(l.cfg))
+	expect.Equal(t, "whether a new wait is confirmed", isConfirmed(l.cfg), false)
+	expect.Outcome(t, "a confirmation", ConfirmNoRollback(l.cfg), "")
+	expect.Equal(t, "whether it is confirmed then", isConfirmed(l.cfg), true)
+
+	// A killed server leaves the file, and so does a snapshot.
+	question.Close()
+	expect.Error(t, "a confirmation after a crash", ConfirmNoRollback(l.cfg), "no server")
+	defer must(askOperator(l.cfg)).Close()
+	expect.Equal(t, "whether the next wait is confirmed", isConfirmed(l.cfg), false)
 }
 
 func TestProofOfARollbackOutlastsItsSource(t *testing.T) {
@@ -112,9 +174,10 @@ func TestWitnessCountsOnceItHasAcceptedTheRecovery(t *testing.T) {
 	defer server.Close()
 	w := witness.Witness{Key: must(cosign.ParseKey(fake.Key())), URL: must(url.Parse(server.URL))}
 
-	supplied := func(recovery lastRecovery) int {
-		found, _ := l.witnessSource(w, server.Client())(t.Context(), recovery)
-		return len(found)
+	supplied := func(recovery lastRecovery) (n int) {
+		err := l.witnessSource(t.Context(), w, server.Client(), recovery).ask(t.Context(), recovery, func(keptCheckpoint) { n++ })
+		expect.Outcome(t, "asking the witness", err, "")
+		return n
 	}
 	recovery := lastRecovery{number: 1, at: time.Unix(100, 0)}
 
@@ -122,9 +185,14 @@ func TestWitnessCountsOnceItHasAcceptedTheRecovery(t *testing.T) {
 	expect.Equal(t, "checkpoints without a recovery", supplied(lastRecovery{}), 1)
 	expect.Equal(t, "checkpoints before the witness has accepted the recovery", supplied(recovery), 0)
 
+	isAwaited := func() bool { return l.witnessSource(t.Context(), w, server.Client(), recovery).used }
+	expect.Equal(t, "whether a start waits for it", isAwaited(), false)
+
 	accepted := witness.PutCosigned{Witnesses: []string{w.Key.String()}, Note: cosigned(1, 300)}
 	expect.Outcome(t, "storing the cosignature", l.ledger.Write(t.Context(), accepted), "")
 	expect.Equal(t, "checkpoints from before it accepted the recovery", supplied(recovery), 0)
+
+	expect.Equal(t, "whether a start waits for it then", isAwaited(), true)
 
 	last = cosigned(8, 400)
 	expect.Equal(t, "later checkpoints", supplied(recovery), 1)

@@ -40,6 +40,7 @@ func Serve(ctx context.Context, file string, o Options) error {
 	}
 	defer l.close()
 
+	n.sockets = l
 	n.settings = []string{file}
 	n.reload = func() (*config.Config, error) { return config.LoadChecked(file) }
 	if err := checkNoListsPending(cfg); err != nil {

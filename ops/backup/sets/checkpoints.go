@@ -1,7 +1,6 @@
 package sets
 
 import (
-	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
@@ -10,7 +9,6 @@ import (
 	"io/fs"
 	"path"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -43,98 +41,6 @@ type Checkpoint struct {
 	Made time.Time // of the set
 }
 
-// Watcher reads the newest checkpoints of one audit log at a destination. It is not safe for concurrent use.
-type Watcher struct {
-	ledger   string
-	secret   []byte // nil: the database is not protected
-	isSigned func(note string) bool
-	place    Place
-	labels   map[string]Label // they never change
-}
-
-// NewWatcher returns a watcher for an audit log's ID in hex. isSigned verifies the audit log's signature. It contacts nothing.
-func NewWatcher(place Place, ledger string, secret []byte, isSigned func(note string) bool) *Watcher {
-	return &Watcher{ledger: ledger, secret: secret, isSigned: isSigned, place: &withTimeout{place: place, limit: answerTime}}
-}
-
-// A [Watcher] looks at so many of the newest sets, and at so many of the newest checkpoints of a set.
-const (
-	watchedSets        = 32
-	watchedCheckpoints = 16
-
-	// setsPerNode includes the previous set, which gets the updates while a snapshot is written, and so can have the later checkpoint.
-	setsPerNode = 2
-)
-
-// Newest returns the newest authentic checkpoints of each node, so that a damaged file hides no rollback. It leaves out those that are not
-// known to follow the audit log's last recovery, because the officers may have given them up. It may return both checkpoints and an error.
-func (w *Watcher) Newest(ctx context.Context, recoveries int) (found []Checkpoint, failure error) {
-	if recoveries > 0 && w.secret == nil {
-		return nil, nil
-	}
-
-	all, err := names(ctx, w.place)
-	if err != nil {
-		return nil, err
-	}
-	w.readLabels(ctx, all)
-
-	seen := map[string]int{}
-	for _, set := range all {
-		label, isComplete := w.labels[set]
-		if !isComplete || label.Ledger != w.ledger || label.Recoveries < recoveries || seen[label.Node] == setsPerNode {
-			continue
-		}
-
-		note, err := w.newestOf(ctx, set, recoveries > 0)
-		failure = cmp.Or(failure, err)
-		if note != "" {
-			seen[label.Node]++
-			found = append(found, Checkpoint{Note: note, Set: set, Made: label.Made})
-		}
-	}
-	return found, failure
-}
-
-// readLabels reads the labels of the newest sets, unless it knows them. A label that cannot be read is tried again the next time.
-func (w *Watcher) readLabels(ctx context.Context, sets []string) {
-	known := w.labels
-	w.labels = map[string]Label{}
-	for i, name := range sets {
-		// Failed attempts stay in a bucket, and any number of them can follow the set that gets the updates.
-		if i >= watchedSets && len(w.labels) > 0 {
-			return
-		}
-
-		if label, ok := known[name]; ok {
-			w.labels[name] = label
-		} else if set, err := Read(ctx, w.place, name); err == nil {
-			w.labels[name] = set.Label
-		}
-	}
-}
-
-// newestOf returns the newest authentic note of a set, or "", and the first error that it has met.
-func (w *Watcher) newestOf(ctx context.Context, set string, needsMAC bool) (note string, failure error) {
-	files, err := checkpointsOf(ctx, w.place, set)
-	if err != nil {
-		return "", err
-	}
-
-	label := w.labels[set]
-	for _, name := range files[:min(len(files), watchedCheckpoints)] {
-		file, err := w.place.Get(ctx, name)
-		failure = cmp.Or(failure, err)
-
-		_, note, _ := strings.Cut(string(file), "\n")
-		hasMAC := hmac.Equal(file, checkpointFile(note, label.Recoveries, label.Made, w.secret))
-		if (hasMAC || !needsMAC) && w.isSigned(note) {
-			return note, failure
-		}
-	}
-	return "", failure
-}
-
 // checkpointsOf returns the names of a set's checkpoints, newest first. A set of 0.4.0 has none.
 func checkpointsOf(ctx context.Context, place Place, set string) (names []string, err error) {
 	folder := path.Join(set, checkpointsFolder)
@@ -145,10 +51,12 @@ func checkpointsOf(ctx context.Context, place Place, set string) (names []string
 
 	slices.Sort(files)
 	for _, name := range slices.Backward(files) {
-		isTemporary := name < "0" || name > "9999999"
-		if !isTemporary {
+		if !isTemporary(name) {
 			names = append(names, path.Join(folder, name))
 		}
 	}
 	return names, nil
 }
+
+// isTemporary tells other files in the folder of checkpoints from the checkpoints.
+func isTemporary(name string) bool { return name < "0" || name > "9999999" }

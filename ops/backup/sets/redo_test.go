@@ -258,7 +258,7 @@ func TestDamagedCheckpointHidesNoEarlierOne(t *testing.T) {
 		{checkpointName(newer.Name, 0), Checkpoint{"note 1", older.Name, older.Made}},
 	} {
 		expect.Outcome(t, "damaging a checkpoint", os.Truncate(filepath.Join(n.folder, c.damaged), 10), "")
-		found, err := NewWatcher(InFolder(n.folder), "4f2a", nil, isNote).Newest(t.Context(), 0)
+		found, err := newestIn(t, InFolder(n.folder), Watched{Ledger: "4f2a"}, 0)
 		expect.Outcome(t, "Newest", err, "")
 		expect.Equal(t, "the checkpoints without "+c.damaged, found[0], c.want)
 	}
@@ -329,7 +329,7 @@ func TestFailedAttemptsHideNoSet(t *testing.T) {
 		expect.Outcome(t, "leaving an incomplete set", os.Mkdir(filepath.Join(n.folder, attempt), 0o700), "")
 	}
 
-	found, err := NewWatcher(InFolder(n.folder), "4f2a", nil, isNote).Newest(t.Context(), 0)
+	found, err := newestIn(t, InFolder(n.folder), Watched{Ledger: "4f2a"}, 0)
 	expect.Outcome(t, "Newest", err, "")
 	expect.Equal(t, "the checkpoints", found, []Checkpoint{{"note 0", set.Name, set.Made}})
 	expect.Equal(t, "the complete sets", len(n.found()), 1)
@@ -344,7 +344,7 @@ func TestNewSetHidesNoCheckpointFromDuringItsSnapshot(t *testing.T) {
 	}
 	newest := n.backUp()
 
-	found, err := NewWatcher(InFolder(n.folder), "4f2a", nil, isNote).Newest(t.Context(), 0)
+	found, err := newestIn(t, InFolder(n.folder), Watched{Ledger: "4f2a"}, 0)
 	expect.Outcome(t, "Newest", err, "")
 	expect.Equal(t, "the checkpoints", found, []Checkpoint{{"note 0", newest.Name, newest.Made}, {"note 5", previous.Name, previous.Made}})
 }
@@ -364,7 +364,7 @@ func TestWatcherFindsTheNewestCheckpointOfEachNode(t *testing.T) {
 	second := n.backUp()
 
 	newest := func(ledger string, recoveries int) []Checkpoint {
-		found, err := NewWatcher(InFolder(n.folder), ledger, nil, isNote).Newest(t.Context(), recoveries)
+		found, err := newestIn(t, InFolder(n.folder), Watched{Ledger: ledger, SeveralNodes: true}, recoveries)
 		expect.Outcome(t, "Newest", err, "")
 		return found
 	}
@@ -384,7 +384,7 @@ func TestWatcherTrustsOnlyTheSecretAfterARecovery(t *testing.T) {
 	n.flush()
 
 	for secret, want := range map[string]int{"the database secret": 1, "another secret": 0} {
-		found, err := NewWatcher(InFolder(n.folder), "4f2a", []byte(secret), isNote).Newest(t.Context(), 1)
+		found, err := newestIn(t, InFolder(n.folder), Watched{Ledger: "4f2a", Secret: []byte(secret)}, 1)
 		expect.Outcome(t, "Newest", err, "")
 		expect.Equal(t, "checkpoints with "+secret, len(found), want)
 	}

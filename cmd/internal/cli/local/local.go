@@ -36,7 +36,7 @@ func BackupCommands() []*cobra.Command {
 func AuditCommands() []*cobra.Command {
 	return []*cobra.Command{
 		auditOpenCommand(), auditKeysCommand(), auditSurplusCommand(), auditRepairCommand(), auditRevokeMissingCommand(),
-		auditAdoptCommand(),
+		auditAdoptCommand(), auditConfirmCommand(),
 	}
 }
 

@@ -75,6 +75,12 @@ func fetch(ctx context.Context, r *client.Remote) (client.Reply[api.Status], err
 		Remedy: "Check the database and the disks, then run on the server: chancery doctor",
 	}
 
+	// A server whose start waits knows the remedy.
+	if len(unready.Findings) == 1 && unready.Findings[0].Check == notReady {
+		first = unready.Findings[0]
+		unready.Findings = nil
+	}
+
 	// The cause may not be public, and the made-up finding stands for it.
 	for i, f := range unready.Findings {
 		if f.Cause != "" {
