@@ -236,6 +236,32 @@ func TestArchivedCertificatesAreLookedUpOneAtATime(t *testing.T) {
 	}
 }
 
+// unavailableHistory is a database during an outage.
+type unavailableHistory struct{ archiver.Storage }
+
+func (unavailableHistory) Newest(context.Context) (archive.Segment, error) {
+	return archive.Segment{}, audit.ErrUnavailable
+}
+
+func TestOutageStopsOnlyAnArchiveThatIsInUse(t *testing.T) {
+	t.Parallel()
+
+	b := newLedger(t)
+	b.withArchive()
+	for after, want := range map[time.Duration]error{0: nil, time.Hour: audit.ErrUnavailable} {
+		a := b.archiver()
+		a.After = after
+		a.Storage = unavailableHistory{a.Storage}
+
+		if err := a.Pass(t.Context()); !errors.Is(err, audit.ErrUnavailable) {
+			t.Errorf("Pass = %v, want ErrUnavailable", err)
+		}
+		if got := a.State().Stopped; !errors.Is(got, want) {
+			t.Errorf("with After = %v, Stopped = %v, want %v", after, got, want)
+		}
+	}
+}
+
 func TestNothingLeavesWithoutAGoodCopy(t *testing.T) {
 	t.Parallel()
 

@@ -135,7 +135,7 @@ func (a *Archiver) Run(ctx context.Context) error {
 		}
 
 		pause := every
-		if err != nil {
+		if err != nil && !a.isMereOutage(err) {
 			a.Log.Error("archiving has stopped; it will be retried", "err", err)
 		} else if a.After > 0 && a.Swept() == 0 { // the server has just started
 			pause = min(every, time.Second)
@@ -210,7 +210,16 @@ func (a *Archiver) advance(ctx context.Context) (more bool, err error) {
 	return a.addSegment(ctx, newest)
 }
 
+// isMereOutage reports whether an error means only that the database was unavailable while there was nothing to archive.
+func (a *Archiver) isMereOutage(err error) bool {
+	return a.After == 0 && errors.Is(err, audit.ErrUnavailable)
+}
+
 func (a *Archiver) report(ctx context.Context, stopped error) {
+	if a.isMereOutage(stopped) {
+		return
+	}
+
 	newest, err := a.Storage.Newest(ctx)
 	a.mu.Lock()
 	defer a.mu.Unlock()
