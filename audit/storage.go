@@ -18,6 +18,8 @@ var (
 	ErrUnavailable = errors.New("audit log unavailable")
 	// ErrDiskFull says why something is unavailable: the disk of a journal or of the database has no free space.
 	ErrDiskFull = logformat.ErrDiskFull
+	// ErrNoStandby says why the database is unavailable.
+	ErrNoStandby = errors.New("PostgreSQL's commits wait for a synchronous standby that is missing or behind")
 	// ErrBusy means that the audit log's queue is full. Nothing was changed; try later.
 	ErrBusy = errors.New("audit log queue is full")
 	// ErrConflict means that a row change found a state other than the state that it expects.
@@ -95,8 +97,8 @@ type Storage interface {
 	// returns nil, all that fn did is durable: it survives a crash and a power failure. When it returns an error, nothing was
 	// done, unless the error wraps ErrUncertain or ErrDisk: then the outcome is unknown.
 	Update(ctx context.Context, fn func(Tx) error) error
-	// Reconnect is called after ErrUncertain. When it returns nil, that transaction has ended, and the head shows its outcome. After
-	// ErrUnavailable it is worth calling again.
+	// Reconnect is called after ErrUncertain. When it returns nil, that transaction has ended, and the head shows its outcome, which
+	// is as durable as any commit. After ErrUnavailable it is worth calling again.
 	Reconnect(ctx context.Context) error
 	// EachDeadNode calls fn for each node other than self that has open intents and is no longer running.
 	// It holds that node's lock meanwhile, so no process with that node_id can write.

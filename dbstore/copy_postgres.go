@@ -50,7 +50,7 @@ func quoted(name string) string { return pgx.Identifier{name}.Sanitize() }
 
 // copyPostgres writes the rows of one snapshot into a new SQLite database.
 func copyPostgres(ctx context.Context, dsn, file string) error {
-	pool, err := openPool(dsn)
+	pool, err := openPool(dsn, endlessLease)
 	if err != nil {
 		return err
 	}
@@ -229,7 +229,7 @@ func LoadPostgres(ctx context.Context, dsn, file string, convert Conversion, wit
 	copied := pool.SQLite(sqliteFile(file) + "?mode=ro")
 	defer copied.Close()
 
-	target, err := openPool(dsn)
+	target, err := openPool(dsn, endlessLease)
 	if err != nil {
 		return withoutSecret(err)
 	}

@@ -5,39 +5,43 @@ import (
 	"database/sql"
 	"fmt"
 	"slices"
-	"strings"
-
-	"chancery/internal/dburl"
 )
+
+// durableSettings must be on. A session cannot set them for itself, as it does synchronous_commit, and a reload can turn them off.
+var durableSettings = []string{"fsync", "full_page_writes"}
+
+// durableCondition returns the SQL that holds while [checkDurable] would pass. Each transaction evaluates it as it locks the head row.
+func durableCondition(without []string) string {
+	condition := "true"
+	for _, name := range durableSettings {
+		if !slices.Contains(without, name) {
+			condition += fmt.Sprintf(" AND current_setting('%s') = 'on'", name)
+		}
+	}
+	return condition
+}
 
 // checkDurable refuses a server on which a commit may be lost (P1, P3). risks lists the settings that are off with the
 // operator's consent.
 func checkDurable(ctx context.Context, db interface {
 	QueryRowContext(context.Context, string, ...any) *sql.Row
 }, without []string) (risks []string, err error) {
-	for _, want := range []struct{ name, allowed string }{
-		{"fsync", "on"}, {"full_page_writes", "on"}, {"synchronous_commit", "on remote_write remote_apply local"},
-	} {
+	for _, name := range durableSettings {
 		var v string
-		if err := db.QueryRowContext(ctx, "SELECT current_setting($1)", want.name).Scan(&v); err != nil {
+		if err := db.QueryRowContext(ctx, "SELECT current_setting($1)", name).Scan(&v); err != nil {
 			return nil, err
 		}
 
 		switch {
-		case slices.Contains(strings.Fields(want.allowed), v): // local: durable here; standbys are not waited for
-		case slices.Contains(without, want.name):
+		case v == "on":
+		case slices.Contains(without, name):
 			risks = append(risks, fmt.Sprintf(
 				"PostgreSQL runs with %s=%s, which database_without allows: if its storage does not make each commit durable on its own, "+
-					"a crash loses audit log entries", want.name, v))
-		case dburl.CanBeWaived(want.name):
-			return nil, fmt.Errorf(
-				"PostgreSQL runs with %[1]s=%[2]s: a commit could be lost after a crash; set %[1]s=on in postgresql.conf (also for the "+
-					"role and the database) and reload. If the provider guarantees that its storage makes each commit durable anyway, "+
-					"set database_without: [%[1]s]", want.name, v)
+					"a crash loses audit log entries", name, v))
 		default:
 			return nil, fmt.Errorf(
-				"PostgreSQL runs with %[1]s=%[2]s: a commit could be lost after a crash; set %[1]s=on in postgresql.conf (also for the "+
-					"role and the database) and reload", want.name, v)
+				"PostgreSQL runs with %[1]s=%[2]s: a commit could be lost after a crash; set %[1]s=on in postgresql.conf and reload. "+
+					"If the provider guarantees that its storage makes each commit durable anyway, set database_without: [%[1]s]", name, v)
 		}
 	}
 

@@ -83,10 +83,11 @@ func (t *Tx) canAssume(known *sighting) bool {
 	return !doubtful && sameTree && sameRows
 }
 
-// assumeHead has the transaction fail with audit.ErrStale unless the head row is the given one, and needs no newer version.
+// assumeHead has the transaction fail with audit.ErrStale unless the head row is the given one, needs no newer version, and commits
+// are still durable.
 func (t *Tx) assumeHead(row protection.Head) {
-	const unchanged = `SELECT 1 FROM ledger_head
-		WHERE id = 1 AND size = ? AND nodes = ? AND protection IS NOT DISTINCT FROM ? AND (needs = 0 OR needs = ANY(?)) FOR UPDATE`
+	unchanged := `SELECT 1 FROM ledger_head WHERE id = 1 AND size = ? AND nodes = ? AND protection IS NOT DISTINCT FROM ?
+		AND (needs = 0 OR needs = ANY(?)) AND ` + t.s.durable + " FOR UPDATE"
 
 	read := func(results pgx.BatchResults) error {
 		_, err := results.Exec()
@@ -103,14 +104,15 @@ func (t *Tx) assumeHead(row protection.Head) {
 
 // askForHead locks the head row and reads it.
 func (t *Tx) askForHead(row *protection.Head, needs *int64, known *sighting) error {
-	const query = "SELECT size, nodes, protection, needs FROM ledger_head WHERE id = 1"
+	const columns, from = "SELECT size, nodes, protection, needs", " FROM ledger_head WHERE id = 1"
 	dest := []any{&row.Size, &row.Nodes, &row.Protection, needs}
 	if !t.Postgres() {
-		return t.Row(dest, query)
+		return t.Row(dest, columns+from)
 	}
 
-	read := func(results pgx.BatchResults) error { return results.QueryRow().Scan(dest...) }
-	t.pipeline.queue(queuedStatement{form: asItIs, query: query + " FOR UPDATE", read: read})
+	var isDurable bool
+	read := func(results pgx.BatchResults) error { return results.QueryRow().Scan(append(dest, &isDurable)...) }
+	t.pipeline.queue(queuedStatement{form: asItIs, query: columns + ", " + t.s.durable + from + " FOR UPDATE", read: read})
 
 	// Each statement has its own snapshot, so these see all that was committed before the lock was granted.
 	if t.assumed != nil {
@@ -122,6 +124,11 @@ func (t *Tx) askForHead(row *protection.Head, needs *int64, known *sighting) err
 	}
 	if err := t.pipeline.flush(); err != nil {
 		return err
+	}
+	if !isDurable {
+		if _, err := checkDurable(t.ctx, t.s.conn, t.s.without); err != nil {
+			return err
+		}
 	}
 
 	stillContended := time.Now().Before(t.s.contendedUntil) && len(t.newLeaves.rows) > 0

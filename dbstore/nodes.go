@@ -104,7 +104,11 @@ func (s *Store) tryLock(ctx context.Context, class int, name string) (release fu
 		return nil, false, errors.Join(MapError(err), conn.Close())
 	}
 
-	return func() { // the end of the session frees the lock, whatever state the connection is in
+	stopHeartbeat := startHeartbeat(func(ctx context.Context) { _ = conn.PingContext(ctx) }) // a lost session is beyond help
+	return func() {
+		stopHeartbeat()
+
+		// The end of the session frees the lock, whatever state the connection is in.
 		_ = conn.Raw(func(any) error { return driver.ErrBadConn })
 		conn.Close()
 	}, true, nil
@@ -120,6 +124,9 @@ func (s *Store) LockNode(ctx context.Context, node string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.node = node
+	if s.conn == nil {
+		return s.connect(ctx)
+	}
 	return s.takeNodeLock(ctx)
 }
 
@@ -214,6 +221,14 @@ func (s *Store) withDriver(fn func(*pgx.Conn) error) error {
 
 // connect makes the writing connection, with the node's lock on it.
 func (s *Store) connect(ctx context.Context) error {
+	if s.pooled { // it may have been restarted in another mode
+		check, cancel := context.WithTimeout(ctx, deadTime) // the holder of another connection may be waiting for this one
+		defer cancel()
+		if err := checkSession(check, s.db.rwdb); err != nil {
+			return MapError(err)
+		}
+	}
+
 	conn, err := s.db.rwdb.Conn(ctx)
 	if err != nil {
 		return MapError(err)
@@ -249,18 +264,23 @@ func (s *Store) disconnect() {
 	}
 }
 
-// Reconnect implements [audit.Storage]. The lock of the node is free only when its old backend has ended.
+// Reconnect implements [audit.Storage]. The lock of the node is free only when its old backend has ended. What that has committed may
+// not have reached the standby yet.
 func (s *Store) Reconnect(ctx context.Context) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.conn != nil {
+	if !s.db.Postgres() {
 		return nil
 	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
 
-	err := s.connect(ctx)
+	err := s.ensureConnected(ctx)
+	if err == nil {
+		err = s.awaitStandby(ctx)
+	}
 	if err == nil {
 		return nil
 	}
+	s.disconnect()
 
 	closed := errors.Is(err, sql.ErrConnDone) || strings.Contains(err.Error(), "database is closed") // database/sql has no sentinel for it
 	if closed {

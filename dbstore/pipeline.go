@@ -229,5 +229,5 @@ func (pl *pipeline) send(batch *pgx.Batch) error {
 	if batch.Len() == 0 {
 		return nil
 	}
-	return pl.tx.s.withDriver(func(conn *pgx.Conn) error { return conn.SendBatch(pl.tx.ctx, batch).Close() })
+	return pl.tx.s.sendBatch(pl.tx.ctx, batch)
 }

@@ -50,20 +50,23 @@ func NumberPlaceholders(query string) string {
 }
 
 // openPostgres opens a database, checks that a commit there is durable and that the role can only append to the audit log, and brings the
-// schema up to date under an advisory lock. Pools are fixed: connections are neither opened nor closed under load.
+// schema up to date under an advisory lock. Pools are bounded, and close only connections that have been idle for a while.
 func openPostgres(ctx context.Context, dsn string, without []string) (*Store, error) {
 	s := newStore(postgresDialect())
 	s.without = without
+	s.durable = durableCondition(without)
 	err := s.openPostgres(ctx, dsn)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("database: %w", explainConnection(dsn, err)), s.Close())
 	}
+
+	s.stopHeartbeat = startHeartbeat(s.watchWriter)
 	return s, nil
 }
 
 func (s *Store) openPostgres(ctx context.Context, dsn string) error {
 	var err error
-	if s.db.rwdb, err = openPool(dsn, fmt.Sprintf("SET idle_in_transaction_session_timeout = %d", idleTime.Milliseconds())); err != nil {
+	if s.db.rwdb, err = openPool(dsn, writingLease); err != nil {
 		return err
 	}
 
@@ -105,8 +108,20 @@ func (s *Store) openPostgres(ctx context.Context, dsn string) error {
 	if err != nil {
 		return err
 	}
+	err = s.withDriver(func(conn *pgx.Conn) (err error) {
+		s.pooled, err = isPooled(ctx, conn)
+		return err
+	})
+	if err != nil {
+		return err
+	}
 
-	db, err := openPool(dsn)
+	reading := readingLease
+	if s.pooled {
+		size = pooledSize
+		reading.idle = idleTime // a pooler has few sessions to spare
+	}
+	db, err := openPool(dsn, reading)
 	if err != nil {
 		return err
 	}
@@ -139,10 +154,6 @@ const (
 	deadTime = 8 * time.Second
 )
 
-// idleTime is how long a transaction that writes may wait for its node, which has the lock on the head row: a node that hangs or whose
-// machine is gone must not stop the other nodes.
-const idleTime = 10 * time.Second
-
 // serverSide has PostgreSQL notice as soon as we do that the other side is gone: by default it waits two hours, and until
 // then the node's locks are not free.
 var serverSide = fmt.Sprintf(
@@ -157,9 +168,9 @@ const noJIT = "SET jit = off"
 // scan it under the audit log's lock until the next ANALYZE.
 const byKeys = "SET enable_seqscan = off"
 
-// openPool makes a pool for a URL, which may name several hosts: connections go to the host that accepts writes, so that a promoted standby
-// is found. Each begins with the statements of set.
-func openPool(dsn string, set ...string) (*sql.DB, error) {
+// connectionConfig reads a URL and the files that belong to it. The URL may name several hosts: connections go to the host that accepts
+// writes, so that a promoted standby is found.
+func connectionConfig(dsn string) (*pgx.ConnConfig, error) {
 	c, err := parseURL(dsn)
 	if err != nil {
 		return nil, err
@@ -167,7 +178,8 @@ func openPool(dsn string, set ...string) (*sql.DB, error) {
 	if c.ConnectTimeout == 0 {
 		c.ConnectTimeout = dialTime
 	}
-	c.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsReadWrite
+	c.ValidateConnect = acceptsWrites
+	c.OnNotice = noteUnreplicated
 
 	c.DialFunc = (&net.Dialer{Control: func(network, _ string, raw syscall.RawConn) (err error) {
 		if !strings.HasPrefix(network, "tcp") {
@@ -180,8 +192,27 @@ func openPool(dsn string, set ...string) (*sql.DB, error) {
 		}
 		return err
 	}, KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: deadTime / 2, Interval: deadTime / 8, Count: 4}}).DialContext
+	return c, nil
+}
 
-	begin := strings.Join(append(set, serverSide, noJIT), "; ")
+// openPool makes a pool whose sessions have a lease. It closes an idle connection before PostgreSQL would.
+func openPool(dsn string, l lease) (*sql.DB, error) {
+	c, err := connectionConfig(dsn)
+	if err != nil {
+		return nil, err
+	}
+
+	// As with libpq, each connection reads the password file and the certificates again, so that they can be rotated.
+	beforeConnect := stdlib.OptionBeforeConnect(func(_ context.Context, c *pgx.ConnConfig) error {
+		current, err := connectionConfig(dsn)
+		if err != nil {
+			return audit.Unavailable(withoutSecret(err))
+		}
+		*c = *current
+		return nil
+	})
+
+	begin := strings.Join([]string{l.statement(), serverSide, noJIT}, "; ")
 	afterConnect := stdlib.OptionAfterConnect(func(ctx context.Context, conn *pgx.Conn) error {
 		if err := checkEncoding(conn.PgConn()); err != nil {
 			return errors.Join(err, conn.Close(ctx))
@@ -194,7 +225,10 @@ func openPool(dsn string, set ...string) (*sql.DB, error) {
 	shouldPing := stdlib.OptionShouldPing(func(_ context.Context, p stdlib.ShouldPingParams) bool {
 		return p.IdleDuration > time.Second && mayBeClosed(p.Conn)
 	})
-	return pool.Open(stdlib.GetConnector(*c, afterConnect, shouldPing)), nil
+
+	db := pool.Open(stdlib.GetConnector(*c, beforeConnect, afterConnect, shouldPing))
+	db.SetConnMaxIdleTime(l.idle / 2)
+	return db, nil
 }
 
 // mayBeClosed reports, without a round trip, whether anything has arrived on an idle connection. That is mostly the end of its session,
@@ -247,19 +281,21 @@ func (s *Store) Risks(ctx context.Context) (out []string, err error) {
 		return nil, nil
 	}
 
-	var names, commit string
-	var standbys int
 	out = slices.Clone(s.risks)
-	err = s.db.QueryRow(ctx,
-		"SELECT current_setting('synchronous_standby_names'), current_setting('synchronous_commit'), (SELECT count(*) FROM "+
-			"pg_stat_replication)").Scan(&names, &commit, &standbys)
-	switch {
-	case err != nil:
-		return nil, MapError(err)
-	case standbys > 0 && (names == "" || commit == "local"):
-		out = append(out, fmt.Sprintf(
-			"PostgreSQL has standbys and does not wait for them (synchronous_standby_names=%q, synchronous_commit=%s): "+
-				"a failover would lose the newest entries, and the audit log would have to be recovered", names, commit))
+	if err := s.checkStandby(ctx); errors.Is(err, audit.ErrNoStandby) {
+		out = append(out, err.Error())
+	} else if err != nil {
+		return nil, err
+	}
+
+	const query = "SELECT current_setting('synchronous_standby_names') = '' AND EXISTS (SELECT FROM pg_stat_replication)"
+	var asynchronous bool
+	if err := s.db.One(ctx, []any{&asynchronous}, query); err != nil {
+		return nil, err
+	}
+	if asynchronous {
+		out = append(out, "PostgreSQL has standbys and does not wait for them (synchronous_standby_names is empty): "+
+			"a failover would lose the newest entries, and the audit log would have to be recovered")
 	}
 
 	return out, nil
@@ -267,7 +303,7 @@ func (s *Store) Risks(ctx context.Context) (out []string, err error) {
 
 func snapshotPostgres(ctx context.Context, dsn string) (*Store, error) {
 	s := newStore(postgresDialect())
-	db, err := openPool(dsn)
+	db, err := openPool(dsn, endlessLease)
 	if err != nil {
 		return nil, fmt.Errorf("database: %w", explainConnection(dsn, err))
 	}
@@ -307,39 +343,6 @@ func withoutSecret(err error) error {
 		return fmt.Errorf("cannot connect: %w", errors.Unwrap(connect))
 	}
 	return err
-}
-
-// checkSession refuses a pooler that gives each transaction a different PostgreSQL session (pgbouncer with pool_mode
-// transaction or statement): the locks that make a node exclusive, and prepared statements, would be shared with other
-// clients. Two connections that are open at the same time then share a backend, or one changes its backend.
-func checkSession(ctx context.Context, db *sql.DB) error {
-	var conns [2]*sql.Conn
-	var backends [2]int
-	for i := range conns {
-		c, err := db.Conn(ctx)
-		if err != nil {
-			return err
-		}
-		defer c.Close()
-		conns[i] = c
-	}
-
-	for range 4 {
-		for i, c := range conns {
-			var pid int
-			if err := c.QueryRowContext(ctx, "SELECT pg_backend_pid()", pgx.QueryExecModeSimpleProtocol).Scan(&pid); err != nil {
-				return err
-			}
-			if backends[i] != 0 && backends[i] != pid || pid == backends[1-i] {
-				return errors.New(
-					"a pooler in front of PostgreSQL gives each transaction a different session; use session mode (pgbouncer: " +
-						"pool_mode = session), or connect to PostgreSQL directly")
-			}
-			backends[i] = pid
-		}
-	}
-
-	return nil
 }
 
 // checkNotSuperuser runs before the migrations, whose tables would otherwise belong to the refused role.
@@ -387,6 +390,8 @@ func postgresError(err error) error {
 			return fmt.Errorf("%w: %w: %w", audit.ErrUnavailable, audit.ErrDiskFull, err)
 		case IsOutOfConnections(err):
 			return fmt.Errorf("%w: %s: %w", audit.ErrUnavailable, moreConnections, err)
+		case pe.Code == invalidPassword:
+			return fmt.Errorf("%w: %s: %w", audit.ErrUnavailable, currentPassword, err)
 		case strings.HasPrefix(pe.Code, "08"), strings.HasPrefix(pe.Code, "53"), strings.HasPrefix(pe.Code, "57"),
 			strings.HasPrefix(pe.Code, "58"),
 			// connection, resources, operator, system, read-only, rollback, idle

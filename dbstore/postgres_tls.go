@@ -79,8 +79,9 @@ func explainConnection(dsn string, err error) error {
 	_, unresolved := errors.AsType[*net.DNSError](err)
 	_, refusedAfterTLS := errors.AsType[*pgconn.PgError](err)
 	_, failedToConnect := errors.AsType[*pgconn.ConnectError](err)
+	loggedIn := errors.Is(err, pgconn.ErrReadOnlyConnection) || errors.Is(err, errNoSession)
 
-	isHandshake := failedToConnect && !unreachable && !unresolved && !refusedAfterTLS && !errors.Is(err, pgconn.ErrReadOnlyConnection)
+	isHandshake := failedToConnect && !unreachable && !unresolved && !refusedAfterTLS && !loggedIn
 	if !isHandshake || !DefaultsToVerifiedTLS(dsn) {
 		return withoutSecret(err)
 	}

@@ -9,6 +9,9 @@ import (
 const PasswordAdvice = "put the line *:*:*:ROLE:PASSWORD in the .pgpass file of the server's user, who must own it with mode 0600 " +
 	"(usually /var/lib/chancery/.pgpass)"
 
+// currentPassword is the advice for a running node whose password has been changed.
+const currentPassword = "the database password is wrong; correct .pgpass, which needs no restart, or the URL or PGPASSWORD, which do"
+
 // urlParts are those parts of a database URL that pgx's result no longer tells apart from its defaults.
 type urlParts struct {
 	user       string // with the password, if there is one

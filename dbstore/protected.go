@@ -117,7 +117,11 @@ func (s *Store) loadProtected(ctx context.Context, with Protection) (err error) 
 	if err := p.load(ctx, s.db); err != nil {
 		return err
 	}
-	if err := s.announceSecret(ctx); err != nil {
+
+	s.mu.Lock()
+	err = s.announceSecret(ctx)
+	s.mu.Unlock()
+	if err != nil {
 		return err
 	}
 

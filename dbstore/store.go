@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"chancery/audit"
@@ -20,7 +21,9 @@ type Store struct {
 	declared declared
 	schema   schema
 	without  []string // settings that may be off, see [dburl.CheckWithout]
+	durable  string   // see [durableCondition]
 	risks    []string // found at the start
+	pooled   bool     // a pooler is in front of PostgreSQL
 
 	mu    sync.Mutex // one Update at a time
 	conn  *sql.Conn  // the only connection that writes; nil while there is none
@@ -28,6 +31,11 @@ type Store struct {
 	node  string // the node whose advisory lock that connection holds (PostgreSQL)
 
 	contendedUntil time.Time // see contentionTime
+
+	// See [Store.watchWriter].
+	stopHeartbeat func()      // nil on SQLite, and in a snapshot
+	committed     atomic.Bool // since the last heartbeat
+	stallCause    atomic.Pointer[error]
 
 	wal         *checkpointer // nil on PostgreSQL
 	recordsRedo bool
@@ -115,6 +123,10 @@ func OpenSnapshot(ctx context.Context, database string, tableSets []TableSet) (*
 
 // Close closes all connections. An SQLite file is then complete without its write-ahead log, so that it can be copied.
 func (s *Store) Close() error {
+	if s.stopHeartbeat != nil {
+		s.stopHeartbeat()
+	}
+
 	var errs []error
 	if s.wal != nil {
 		errs = append(errs, s.wal.close())

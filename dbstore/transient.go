@@ -37,6 +37,8 @@ func IsTransient(err error) bool {
 		return strings.HasPrefix(pe.Code, "08") || strings.HasPrefix(pe.Code, "53") || strings.HasPrefix(pe.Code, "57P")
 	case errors.Is(err, pgconn.ErrReadOnlyConnection): // a standby, until it is promoted
 		return true
+	case errors.Is(err, errNoSession):
+		return true
 	case errors.As(err, &dns):
 		return dns.IsTemporary || dns.IsTimeout
 	case errors.As(err, &se):

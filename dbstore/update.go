@@ -95,8 +95,11 @@ func (t *Tx) commitPostgres() error {
 	}
 	if err != nil {
 		t.s.disconnect() // see Store.Reconnect
+		return err
 	}
-	return err
+
+	t.s.committed.Store(true)
+	return nil
 }
 
 func (t *Tx) commitSQLite() error {

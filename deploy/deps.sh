@@ -42,6 +42,7 @@ if [ "$what" = test ] || [ "$what" = all ]; then
 	have jq jq
 	have mkfs.ext4 e2fsprogs # for the disks whose power the search for faults cuts
 	ls /usr/lib/postgresql/*/bin/postgres >/dev/null 2>&1 || need="$need postgresql"
+	[ -x /usr/sbin/pgbouncer ] || need="$need pgbouncer"
 	have chromium chromium
 fi
 if [ "$what" = dist ] || [ "$what" = all ]; then
@@ -80,7 +81,6 @@ if [ "$what" = all ]; then
 	ls /usr/lib/*/libsoftokn3.so >/dev/null 2>&1 || need="$need libnss3" # the second vendor of HSM modules
 	have certtool gnutls-bin
 	have dpkg dpkg
-	[ -x /usr/sbin/pgbouncer ] || need="$need pgbouncer"
 	have cfssl golang-cfssl
 	[ -x /usr/share/easy-rsa/easyrsa ] || need="$need easy-rsa"
 	have vfychain libnss3-tools

@@ -44,8 +44,8 @@ var replaceable = []string{"fsync", "full_page_writes"}
 // CanBeWaived reports whether the operator may allow a setting of PostgreSQL to be off.
 func CanBeWaived(setting string) bool { return slices.Contains(replaceable, setting) }
 
-// CheckWithout checks the names of settings that the operator says may be off. synchronous_commit is never one: with it off,
-// the data has not even reached the storage.
+// CheckWithout checks the names of settings that the operator says may be off. synchronous_commit is never one: each session
+// turns it on for itself.
 func CheckWithout(database string, without []string) error {
 	for _, name := range without {
 		if !CanBeWaived(name) {

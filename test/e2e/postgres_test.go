@@ -18,9 +18,7 @@ import (
 func TestPostgresRefused(t *testing.T) {
 	t.Parallel()
 
-	for setting, says := range map[string]string{
-		"fsync=off": "fsync", "full_page_writes=off": "full_page_writes", "synchronous_commit=off": "synchronous_commit",
-	} {
+	for setting, says := range map[string]string{"fsync=off": "fsync", "full_page_writes=off": "full_page_writes"} {
 		t.Run(setting, func(t *testing.T) {
 			s := site.NewOn(t, pgcluster.New(t, setting).Database())
 			fail(s, 1, says, "reload")

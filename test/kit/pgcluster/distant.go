@@ -19,10 +19,12 @@ import (
 type Distant struct {
 	cluster *Cluster
 	dir     string
+	target  string // a socket
 
 	mu        sync.Mutex
 	delay     time.Duration
 	cut       bool
+	era       int        // sessions of an earlier era are abandoned
 	recording *Recording // nil while nothing is recorded
 }
 
@@ -52,18 +54,20 @@ func (r *Recording) String() string {
 }
 
 // Distant starts a proxy that ends with the test. It has no delay at first.
-func (c *Cluster) Distant(t testing.TB) *Distant {
+func (c *Cluster) Distant(t testing.TB) *Distant { return c.distant(t, c.Socket()) }
+
+func (c *Cluster) distant(t testing.TB, target string) *Distant {
 	dir, err := os.MkdirTemp(c.dir, "distant")
 	if err != nil {
 		t.Fatal(err)
 	}
-	listener, err := net.Listen("unix", filepath.Join(dir, filepath.Base(c.Socket())))
+	listener, err := net.Listen("unix", filepath.Join(dir, socketName))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { listener.Close() })
 
-	d := &Distant{cluster: c, dir: dir}
+	d := &Distant{cluster: c, dir: dir, target: target}
 	go func() {
 		for {
 			client, err := listener.Accept()
@@ -99,6 +103,20 @@ func (d *Distant) isCut() bool {
 	return d.cut
 }
 
+// Abandon is a network failure that only the clients notice. Each open connection ends just before the last message of its next round
+// trip, and the proxy keeps its session open.
+func (d *Distant) Abandon() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.era++
+}
+
+func (d *Distant) currentEra() int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.era
+}
+
 // Record returns the round trips that began while fn ran.
 func (d *Distant) Record(fn func()) *Recording {
 	recording := &Recording{}
@@ -117,24 +135,33 @@ func (d *Distant) Record(fn func()) *Recording {
 // session is one connection through the proxy.
 type session struct {
 	*Distant
+	born     int               // its era
 	prepared map[string]string // statements by name
 	trip     *Trip             // nil if the last one has been answered; guarded by mu
 }
 
 func (d *Distant) serve(client net.Conn) {
 	defer client.Close()
-	server, err := net.Dial("unix", d.cluster.Socket())
+	server, err := net.Dial("unix", d.target)
 	if err != nil {
 		return
 	}
 
-	s := &session{Distant: d, prepared: map[string]string{}}
+	defer server.Close()
+
+	s := &session{Distant: d, born: d.currentEra(), prepared: map[string]string{}}
 	go func() {
-		defer server.Close()
 		s.forwardRequests(client, server)
+		if s.isAbandoned() {
+			client.Close()
+		} else {
+			server.Close()
+		}
 	}()
 	s.forwardAnswers(server, client)
 }
+
+func (s *session) isAbandoned() bool { return s.born < s.currentEra() }
 
 // forwardRequests does not delay. The answers are delayed by the whole round trip, which holds a lock just as long.
 //
@@ -149,6 +176,12 @@ func (s *session) forwardRequests(client io.Reader, server io.Writer) {
 		}
 		message := make([]byte, typeSize+int(binary.BigEndian.Uint32(header[typeSize:])))
 		if _, err := io.ReadFull(in, message); err != nil {
+			return
+		}
+
+		// These are Sync, Query and Terminate, and Close, which shares a packet with its Sync.
+		if endsTrip := strings.ContainsRune("SQXC", rune(message[0])); endsTrip && s.isAbandoned() {
+			_ = out.Flush()
 			return
 		}
 		if typeSize == 1 {

@@ -131,8 +131,10 @@ func (c *Cluster) MoveTo(folder string) {
 // Running reports whether the cluster was started and not stopped.
 func (c *Cluster) Running() bool { return c.cmd != nil }
 
+const socketName = ".s.PGSQL.5432"
+
 // Socket returns the path of the socket at which the cluster listens.
-func (c *Cluster) Socket() string { return filepath.Join(c.dir, ".s.PGSQL.5432") }
+func (c *Cluster) Socket() string { return filepath.Join(c.dir, socketName) }
 
 // Promote makes a standby the primary.
 func (c *Cluster) Promote() { c.t.Helper(); c.SQL("postgres", "SELECT pg_promote(true, 300)") }
