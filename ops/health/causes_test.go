@@ -55,6 +55,10 @@ func TestOneCauseGivesOneFinding(t *testing.T) {
 			f.Sets = []sets.State{{Name: "osaka", Err: audit.ErrUnavailable}}
 			f.Alarms = []integrity.Alarm{{Promise: "sweep", Err: audit.ErrUnavailable}}
 		}, "database database!", "Check the database"},
+		"standby missing": {func(f *facts) {
+			f.Unwritten = audit.ErrUnavailable
+			f.MissingStandby = audit.ErrNoStandby
+		}, "database database!", "Start or repair the standby"},
 		"database back after an outage": {func(f *facts) {
 			f.Archive.Stopped = audit.ErrUnavailable
 		}, "archive archive", "Check the database"},

@@ -42,6 +42,7 @@ type Live struct {
 	CRLAhead        error               // a CRL that is dated ahead of the clock, and cannot be replaced
 	CRLsFailing     map[ca.CRLKey]error // CRLs that are due, and why they cannot be issued
 	Unsynchronized  error               // no time service sets the clock
+	MissingStandby  error               // for which this node's commit waits
 	HSMsReady       bool
 	HSMsBusy        bool     // requests are being refused because the HSMs are at their limit
 	SpentRates      []string // see [hsmstore.Store.SpentRates]

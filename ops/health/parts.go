@@ -74,6 +74,7 @@ type Parts struct {
 	Witnesses    func() []witness.State
 	Needs        func() []successors.Need
 	Unfinished   func(context.Context) (map[string]string, error) // see [Stored.Unfinished]
+	Standby      func() error                                     // see [Live.MissingStandby]
 	Clock        func() (jump, mismatch string)
 	Synchronized func() error // nil: the clock is not evaluated
 	LoadSettings func() error // reads the configuration file as a start would
@@ -102,7 +103,7 @@ const busyFor = 10 * time.Second
 
 // Live implements [Sources].
 func (p *Parts) Live(all bool) Live {
-	l := Live{Alarms: p.Sweeper.State().Alarms, HSMsReady: p.HSM.Ready()}
+	l := Live{Alarms: p.Sweeper.State().Alarms, HSMsReady: p.HSM.Ready(), MissingStandby: p.Standby()}
 	l.CRLsReplaced, l.CRLAhead = p.Publisher.FromFuture()
 	if !all {
 		return l

@@ -115,7 +115,7 @@ var (
 )
 
 // readiness finds what should make a load balancer pass this node by, the first cause first. It needs no stored facts, and of
-// the live ones only alarms, CRLAhead and HSMsReady.
+// the live ones only alarms, CRLAhead, MissingStandby and HSMsReady.
 func (e serverChecks) readiness() {
 	explained := false // why nothing can be written
 	for _, a := range e.Alarms {
@@ -170,6 +170,9 @@ func (e serverChecks) readiness() {
 	}
 
 	if err := cmp.Or(e.Unwritten, e.Unread); err != nil && !explained {
+		if e.MissingStandby != nil {
+			err = fmt.Errorf("%w: %w", audit.ErrUnavailable, e.MissingStandby)
+		}
 		e.add(databaseFinding(err, e.Unwritten != nil))
 	}
 
@@ -249,6 +252,8 @@ func databaseFinding(err error, unwritten bool) healthcheck.Finding {
 	switch {
 	case errors.Is(err, audit.ErrSchema):
 		f.Remedy = phrase.Of("Upgrade this node")
+	case errors.Is(err, audit.ErrNoStandby):
+		f.Remedy = phrase.Of("Start or repair the standby, or remove it from synchronous_standby_names and reload PostgreSQL")
 	case errors.Is(err, audit.ErrDiskFull):
 		f.Remedy = phrase.Of("Free up space on that disk, or enlarge it; never delete or shorten a journal")
 	}

@@ -32,6 +32,7 @@ func (s *servingCA) newHealth() healthViews {
 		Sets: s.sets, WantsSets: !s.dev && !s.cfg.Backup.External, FirstBackup: s.shortcuts.firstBackup(),
 		HTTPS: s.own.state, Needs: s.successors.Needs, Clock: s.clock.doubts, Archive: s.archiver.State, Protection: s.protectionFacts,
 		Witnesses: s.witnesses.States, Unfinished: s.planner.Unfinished, LossesFile: s.cfg.LossesFile(), Exposure: s.exposure,
+		Standby: s.db.MissingStandby,
 		LoadSettings: func() error {
 			_, err := s.reload()
 			return err

@@ -41,7 +41,7 @@ func doctorCommand() *cobra.Command {
 			"its return code in words, the likely\ncause and the next command. Run it as the server's user; with a signer, as root. " +
 			"It also checks the signer and the database,\n" +
 			"and names what is weak about security, such as secrets that are left on the machine.\n" +
-			"The exit code is 6 if an HSM has a problem, 8 if the signer has one, and 1 if the database cannot be read.",
+			"The exit code is 6 if an HSM has a problem, 8 if the signer has one, and 1 if the database has one.",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return d.run(c) },
 	}
@@ -108,6 +108,12 @@ func (d *doctorFlags) run(c *cobra.Command) error {
 
 	keys, enrolled, err := enrolment(c.Context(), cfg)
 	out.add(databaseStep(cfg, err))
+	if err == nil {
+		if err := checkCommits(c.Context(), cfg); err != nil {
+			out.add(failedCommitStep(err))
+		}
+	}
+
 	out.hasCA = keys != nil || hasRunHere(cfg)
 	if err := nodeOf(cfg, d.at.name(c)).CompareWithSigner(c.Context()); errors.Is(err, audit.ErrOtherHistory) {
 		out.add(protocol.Step{
@@ -250,6 +256,29 @@ func databaseStep(cfg *config.Config, err error) protocol.Step {
 	default:
 		s.Cause = "the database is stopped, unreachable or lost"
 		s.Next = "check the database and its network connection; if it is permanently lost: chancery recover --help"
+	}
+	return s
+}
+
+// checkCommits returns why a server could not commit to a database that can be read.
+func checkCommits(ctx context.Context, cfg *config.Config) error {
+	db, err := tables.OpenSnapshot(ctx, cfg.Database)
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	return db.CheckCommits(ctx, cfg.DatabaseWithout)
+}
+
+func failedCommitStep(err error) protocol.Step {
+	s := protocol.Step{
+		Name:   "commits",
+		Detail: err.Error(),
+		Cause:  "the server signs nothing that it cannot record durably",
+		Next:   "check PostgreSQL's settings and its log",
+	}
+	if errors.Is(err, audit.ErrNoStandby) {
+		s.Next = "start or repair the standby, or remove it from synchronous_standby_names and reload PostgreSQL"
 	}
 	return s
 }
