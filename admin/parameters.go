@@ -181,6 +181,7 @@ type AdoptParameters struct {
 	SPKI        string   `json:"spki_sha256"`           // hex
 	AcceptWeak  []string `json:"accept_weak,omitempty"` // weak attributes that are accepted
 	Attestation []byte   `json:"attestation,omitempty"` // the vendor's evidence
+	Expires     string   `json:"expires,omitempty"`     // when the HSM deletes the key's material, YYYY-MM-DD
 
 	// WithTimestampKey generates [TimestampKey] too.
 	WithTimestampKey bool `json:"with_timestamp_key,omitzero"`

@@ -30,6 +30,10 @@ type Settings struct {
 	Token   string   // the token's label, which is part of each key's alias and tag
 	Regions []string // the first has the primary keys, and the others have replicas
 
+	// These are AWS's own variables (AWS SDKs and Tools Reference Guide, "Settings reference").
+	FIPS, DualStack bool
+	CABundle        string // the file of the TLS roots; "": the system's
+
 	kmsEndpoint, stsEndpoint string
 }
 
@@ -70,7 +74,28 @@ func Parse(environment []string) (Settings, error) {
 	if s.stsEndpoint, err = endpoint(values, "AWS_ENDPOINT_URL_STS"); err != nil {
 		return Settings{}, err
 	}
+
+	hasEndpoint := s.kmsEndpoint != "" || s.stsEndpoint != ""
+	if s.FIPS, err = endpointSwitch(values, "AWS_USE_FIPS_ENDPOINT", hasEndpoint); err != nil {
+		return Settings{}, err
+	}
+	if s.DualStack, err = endpointSwitch(values, "AWS_USE_DUALSTACK_ENDPOINT", hasEndpoint); err != nil {
+		return Settings{}, err
+	}
+	s.CABundle = values["AWS_CA_BUNDLE"]
 	return s, nil
+}
+
+// endpointSwitch reads a variable that chooses among AWS's endpoints. AWS's library would refuse each call if there is a URL too.
+func endpointSwitch(values map[string]string, name string, hasEndpoint bool) (bool, error) {
+	on := strings.EqualFold(values[name], "true")
+	switch {
+	case !on && values[name] != "" && !strings.EqualFold(values[name], "false"):
+		return false, fmt.Errorf("%s in env must be true or false", name)
+	case on && hasEndpoint:
+		return false, fmt.Errorf("env has both %s and the URL of an endpoint; remove one of them", name)
+	}
+	return on, nil
 }
 
 func parseRegions(list string) ([]string, error) {
@@ -132,15 +157,19 @@ func (s Settings) STSEndpoint(region string) string {
 // AliasPrefix begins the aliases of the token's keys.
 func (s Settings) AliasPrefix() string { return "alias/chancery/" + s.Token + "/" }
 
+// partitions are the groups of Regions other than aws, by the beginning of a Region's code (aws-sdk-go-v2,
+// internal/endpoints/awsrulesfn/partitions.json).
+var partitions = map[string]string{
+	"cn-": "aws-cn", "us-gov-": "aws-us-gov", "eusc-": "aws-eusc",
+	"us-iso-": "aws-iso", "us-isob-": "aws-iso-b", "eu-isoe-": "aws-iso-e", "us-isof-": "aws-iso-f",
+}
+
 // partition returns the part of an ARN that names a group of Regions (IAM User Guide, "Amazon Resource Names").
 func partition(region string) string {
-	switch {
-	case strings.HasPrefix(region, "cn-"):
-		return "aws-cn"
-	case strings.HasPrefix(region, "us-gov-"):
-		return "aws-us-gov"
-	case strings.HasPrefix(region, "eusc-"):
-		return "aws-eusc"
+	for prefix, name := range partitions {
+		if strings.HasPrefix(region, prefix) {
+			return name
+		}
 	}
 	return "aws"
 }

@@ -1,6 +1,7 @@
 package awskms_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -31,6 +32,8 @@ func TestRefusedSettings(t *testing.T) {
 		"CHANCERY_KMS_REGIONS=eu-west-1a":                              "not the code of a Region",
 		"CHANCERY_KMS_REGIONS=eu-west-1,eu-west-1":                     "listed twice",
 		"CHANCERY_KMS_REGIONS=eu-west-1,cn-north-1":                    "cannot replicate",
+		"CHANCERY_KMS_REGIONS=us-iso-east-1,us-isob-east-1":            "cannot replicate",
+		"AWS_USE_FIPS_ENDPOINT=yes":                                    "must be true or false",
 		"AWS_SECRET_ACCESS_KEY=secret":                                 "the server can read env",
 		"AWS_ENDPOINT_URL_KMS=http://kms.example":                      "must begin with https://",
 		"AWS_ENDPOINT_URL_STS=http://localhost.example":                "must begin with https://",
@@ -46,6 +49,22 @@ func TestEndpointOfEachRegion(t *testing.T) {
 	expect.ErrorIs(t, "Parse", err, nil)
 	expect.Equal(t, "the endpoint of KMS", s.KMSEndpoint("eu-central-1"), "https://kms-fips.eu-central-1.example")
 	expect.Equal(t, "the endpoint of STS", s.STSEndpoint("eu-central-1"), "https://all.example")
+}
+
+func TestFIPSIsNotIgnoredBesideAURL(t *testing.T) {
+	_, err := parse("AWS_USE_FIPS_ENDPOINT=true", "AWS_ENDPOINT_URL_KMS=https://kms.example")
+	expect.Error(t, "Parse", err, "remove one of them")
+}
+
+func TestPolicyNamesThePartition(t *testing.T) {
+	for region, partition := range map[string]string{
+		"eu-west-1": "aws", "cn-north-1": "aws-cn", "eusc-de-east-1": "aws-eusc", "us-iso-east-1": "aws-iso",
+		"us-isob-east-1": "aws-iso-b", "eu-isoe-west-1": "aws-iso-e", "us-isof-south-1": "aws-iso-f",
+	} {
+		s, err := parse("CHANCERY_KMS_REGIONS=" + region)
+		expect.ErrorIs(t, "Parse", err, nil)
+		expect.Contains(t, "the policy", fmt.Sprint(s.Policy()), "arn:"+partition+":kms:"+region)
+	}
 }
 
 func TestPolicyForOneRegionHasNothingForReplicas(t *testing.T) {

@@ -82,6 +82,8 @@ type TokenObject struct {
 	Found string `json:"found,omitempty"`
 	// Algorithm is set if the device has bound the key to one algorithm, including its hash.
 	Algorithm string `json:"algorithm,omitempty"`
+	// Expires is the date on which the device deletes the key's material, as YYYY-MM-DD.
+	Expires string `json:"expires,omitempty"`
 }
 
 // FirstSessions is how many signing sessions a worker starts with.

@@ -18,6 +18,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/credentials/processcreds"
+	"github.com/aws/aws-sdk-go-v2/credentials/stscreds"
+	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/aws/smithy-go/logging"
 	"github.com/aws/smithy-go/middleware"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
@@ -34,6 +36,9 @@ const (
 
 // Source gives credentials, and replaces temporary ones before they end. It is safe for concurrent use.
 type Source struct {
+	// STSEndpoint replaces the URL in AWS's variables. Set it before the first use.
+	STSEndpoint string
+
 	region string
 	client *http.Client
 
@@ -83,6 +88,8 @@ func (s *Source) choose(ctx context.Context) (aws.CredentialsProvider, error) {
 	found, err := config.LoadDefaultConfig(ctx,
 		config.WithProcessCredentialOptions(func(*processcreds.Options) { startsProgram = true }),
 		config.WithDefaultRegion(s.region),
+		config.WithWebIdentityRoleCredentialOptions(s.webIdentityAtEndpoint),
+		config.WithAssumeRoleCredentialOptions(s.profileRoleAtEndpoint),
 		config.WithAPIOptions([]func(*middleware.Stack) error{s.sendThroughGuard}),
 		config.WithCredentialsCacheOptions(func(o *aws.CredentialsCacheOptions) { o.ExpiryWindow = renewBefore }),
 		config.WithDefaultsMode(aws.DefaultsModeStandard), // the mode auto would ask the instance for its region
@@ -101,6 +108,25 @@ func (s *Source) choose(ctx context.Context) (aws.CredentialsProvider, error) {
 
 	s.provider = found.Credentials
 	return s.provider, nil
+}
+
+// The library prefers AWS_ENDPOINT_URL_STS to any option while it looks for credentials, so each of its two calls to STS is redirected.
+
+func (s *Source) webIdentityAtEndpoint(o *stscreds.WebIdentityRoleOptions) {
+	if s.STSEndpoint != "" {
+		o.Client = sts.New(sts.Options{
+			Region: s.region, BaseEndpoint: &s.STSEndpoint, Retryer: quickRetries(), HTTPClient: s.client,
+		})
+	}
+}
+
+func (s *Source) profileRoleAtEndpoint(o *stscreds.AssumeRoleOptions) {
+	if client, ok := o.Client.(*sts.Client); ok && s.STSEndpoint != "" {
+		o.Client = sts.New(client.Options(), func(o *sts.Options) {
+			o.Region = s.region
+			o.BaseEndpoint = &s.STSEndpoint
+		})
+	}
 }
 
 // quickRetries leaves long waits to the callers, which try again too and report the cause meanwhile.

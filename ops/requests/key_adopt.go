@@ -1,6 +1,7 @@
 package requests
 
 import (
+	"cmp"
 	"context"
 
 	"chancery/admin"
@@ -43,7 +44,11 @@ func describeKeyAdoption(p admin.AdoptParameters) request.Description {
 	d.Rows = keyRows(p.Name, p.Purpose)
 	timestampKey(p.WithTimestampKey).describe(&d)
 	arrival := keys.Arrival{Name: p.Name, Purpose: p.Purpose, Subject: p.Subject, AcceptWeak: p.AcceptWeak}
-	d.Notes = request.Warnings(arrival.Describe(admin.AdoptKey)...)
+	warnings := arrival.Describe(admin.AdoptKey)
+	if p.Expires != "" {
+		warnings = append(warnings, phrase.Of("The HSM deletes the key's material on %s, unless it is imported again", p.Expires))
+	}
+	d.Notes = request.Warnings(warnings...)
 	return d
 }
 
@@ -68,6 +73,10 @@ func (a Keys) checkAdoptKey(ctx context.Context, p admin.AdoptParameters) error 
 	}
 	if report.Act != acts[0] {
 		return phrase.Errorf("spki_sha256: the token holds a key other than %s", audit.Text(p.SPKI, 64))
+	}
+	if report.Object.Expires != p.Expires {
+		return phrase.Errorf("expires: it must be the date on which the HSM deletes the key's material: %s",
+			cmp.Or(report.Object.Expires, "none"))
 	}
 	return nil
 }

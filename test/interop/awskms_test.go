@@ -283,7 +283,16 @@ func TestAWSKMS(whole *testing.T) {
 			"key", "adopt", "brought", "--hsm", "one", "--label", "brought", "--purpose", "issuer", "--cert", p.path("root.pem"),
 		}
 		p.Says(1, "somebody may have a copy", adopt...)
+
+		expires := time.Now().AddDate(1, 0, 0).UTC()
+		p.aws.SetExpiry(primaryRegion, p.kmsID("brought"), expires)
+		await.Until(t, "the worker sees the expiry", func() bool {
+			out, _ := p.Try(append(adopt, "--dry-run")...)
+			return strings.Contains(out, expires.Format(time.DateOnly))
+		})
+
 		request := p.Ask(append(adopt, "--accept", "IMPORTED=true")...)
+		p.Says(0, "material on "+expires.Format(time.DateOnly), "approve", "show", request)
 		p.Says(0, "has been outside the HSMs", "approve", "show", request)
 		expect.Equal(t, "the request", p.Approve(request).State, "done")
 		p.Act("key", "destroy", "brought")

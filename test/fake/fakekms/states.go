@@ -20,6 +20,7 @@ type key struct {
 	replicas int
 	created  time.Time
 	deletion time.Time
+	validTo  time.Time // of imported material; zero: it does not expire
 }
 
 type alias struct {
@@ -37,7 +38,20 @@ func (s *Service) stateOf(q *request, k *key) string {
 	if k.replica && k.state == "Enabled" && !s.settled(q, k.created.Add(s.conditions.Lag)) {
 		return "Creating"
 	}
+	if k.state == "Enabled" && k.hasExpired() {
+		return "PendingImport"
+	}
 	return k.state
+}
+
+func (k *key) hasExpired() bool { return !k.validTo.IsZero() && !time.Now().Before(k.validTo) }
+
+// SetExpiry stands for an import of a key's material in one Region. KMS deletes the material at that time, unless it is zero (API
+// Reference, ImportKeyMaterial).
+func (s *Service) SetExpiry(region, id string, validTo time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.keys[keyName{region, id}].validTo = validTo
 }
 
 // keyOf returns the key that a request is about, or nil if it is about none.
@@ -135,6 +149,11 @@ func (s *Service) complete(q *request, result map[string]any) map[string]any {
 		return s.pageOfAliases(q)
 	case "DescribeKey":
 		metadata["KeyState"] = s.stateOf(q, k)
+		delete(metadata, "ValidTo")
+		if !k.validTo.IsZero() && !k.hasExpired() {
+			metadata["ValidTo"] = k.validTo.Unix()
+		}
+
 		delete(metadata, "DeletionDate")
 		if k.state == "PendingDeletion" {
 			metadata["DeletionDate"] = k.deletion.Unix()

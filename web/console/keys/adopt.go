@@ -68,6 +68,7 @@ func (h *Handlers) adopt(w http.ResponseWriter, r *kit.Request) error {
 			CKAID:      hex.EncodeToString(id),
 			Label:      label,
 			SPKI:       hex.EncodeToString(hash[:]),
+			Expires:    report.Object.Expires,
 			AcceptWeak: report.Weak,
 
 			WithTimestampKey: keys.BringsTimestampKey(name, r.Fields.Get("purpose"), h.Cluster.Keys()),

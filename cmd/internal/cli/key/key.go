@@ -481,6 +481,7 @@ func keyAdoptCommand() *cobra.Command {
 
 			hash := sha256.Sum256(reply.Value.Object.SPKI)
 			p.Name, p.SPKI = name, hex.EncodeToString(hash[:])
+			p.Expires = reply.Value.Object.Expires
 			if p.WithTimestampKey, err = bringsTimestampKey(c.Context(), &g.API, name, p.Purpose); err != nil {
 				return err
 			}

@@ -108,6 +108,9 @@ func privateObject(k keystore.Key) object {
 	a := keyAttributes(pkcs11.CKO_PRIVATE_KEY, k, privateFlags)
 	a.set(pkcs11.CKA_ALWAYS_SENSITIVE, !k.Imported)
 	a.set(pkcs11.CKA_NEVER_EXTRACTABLE, !k.Imported)
+	if !k.Expires.IsZero() {
+		a[pkcs11.CKA_END_DATE] = []byte(k.Expires.UTC().Format("20060102")) // a CK_DATE
+	}
 
 	var mechanisms []byte
 	for _, m := range allowedMechanisms(k) {

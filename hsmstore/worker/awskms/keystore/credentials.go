@@ -2,6 +2,7 @@ package keystore
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"regexp"
@@ -14,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials/stscreds"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 
+	"chancery/hsmstore/awskms"
 	"chancery/internal/awsauth"
 	"chancery/internal/egress"
 )
@@ -46,13 +48,19 @@ func parsePIN(pin string) (login, error) {
 }
 
 // provider returns the credentials for one Region. Each Region uses its own STS, so that a role survives the outage of another Region.
-func (l login) provider(region, stsEndpoint string, client aws.HTTPClient) aws.CredentialsProvider {
+func (l login) provider(region string, settings awskms.Settings, roots *x509.CertPool, client aws.HTTPClient) aws.CredentialsProvider {
 	if l.role == "" {
 		return credentials.NewStaticCredentialsProvider(l.accessKeyID, l.secret, "")
 	}
 
-	machine := awsauth.New(region, &egress.Guard{Proxy: egress.Environment()})
-	service := sts.New(sts.Options{Region: region, BaseEndpoint: nilIfEmpty(stsEndpoint), Credentials: machine, HTTPClient: client})
+	machine := awsauth.New(region, &egress.Guard{Proxy: egress.Environment(), Roots: roots})
+	machine.STSEndpoint = settings.STSEndpoint(region)
+
+	fips, dualStack := endpointStates(settings)
+	service := sts.New(sts.Options{
+		Region: region, BaseEndpoint: nilIfEmpty(machine.STSEndpoint), Credentials: machine, HTTPClient: client,
+		EndpointOptions: sts.EndpointResolverOptions{UseFIPSEndpoint: fips, UseDualStackEndpoint: dualStack},
+	})
 	return aws.NewCredentialsCache(&role{login: l, sts: service, region: region}, func(o *aws.CredentialsCacheOptions) {
 		o.ExpiryWindow = 5 * time.Minute
 	})

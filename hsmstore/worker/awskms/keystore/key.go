@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/kms/types"
@@ -19,6 +20,7 @@ type Key struct {
 	Algorithm *keyalg.Algorithm // for its curve or size; an RSA key can sign with any padding and hash
 	Imported  bool              // the key material was generated outside KMS
 	Public    []byte            // SubjectPublicKeyInfo; nil if KMS has not shown it, as for a key that is disabled
+	Expires   time.Time         // when KMS deletes imported key material, in the Region that does so first; zero: never
 
 	multiRegion bool
 }
@@ -88,6 +90,7 @@ func specOf(algorithm string) (types.KeySpec, error) {
 // keyOf returns the key that KMS has described. name is the end of its alias. A key that the module cannot use has no algorithm.
 func keyOf(m *types.KeyMetadata, name string) Key {
 	k := Key{ID: aws.ToString(m.KeyId), Imported: m.Origin != types.OriginTypeAwsKms, multiRegion: aws.ToBool(m.MultiRegion)}
+	k.Expires = aws.ToTime(m.ValidTo)
 	if m.KeyUsage == types.KeyUsageTypeSignVerify {
 		k.Algorithm, _ = keyalg.ByName(keySpecs[m.KeySpec]) // nil for an unknown spec
 	}

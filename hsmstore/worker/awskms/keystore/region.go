@@ -2,8 +2,11 @@ package keystore
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
+	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -45,7 +48,20 @@ type regionalKey struct {
 }
 
 func (c regionalKey) healthy() bool {
-	return c.err == nil && c.metadata.KeyState == types.KeyStateEnabled && len(c.aliases) > 0
+	return c.err == nil && c.metadata.KeyState == types.KeyStateEnabled && len(c.aliases) > 0 && !c.expiresSoon()
+}
+
+// expiryNotice is how long before KMS deletes imported key material the module warns.
+const expiryNotice = 30 * 24 * time.Hour
+
+func (c regionalKey) expiresSoon() bool {
+	return !c.key.Expires.IsZero() && time.Until(c.key.Expires) < expiryNotice
+}
+
+// unavailable reports whether the key cannot sign in this Region although nobody has stopped it, as when its imported material has expired.
+func (c regionalKey) unavailable() bool {
+	states := []types.KeyState{types.KeyStatePendingImport, types.KeyStateUnavailable, types.KeyStateCreating}
+	return c.err == nil && c.metadata != nil && slices.Contains(states, c.metadata.KeyState)
 }
 
 // stopped reports whether an administrator has disabled the key, scheduled its deletion, or removed the permission to use it.
@@ -60,16 +76,45 @@ func pendingDeletion(m *types.KeyMetadata) bool {
 	return m.KeyState == types.KeyStatePendingDeletion || m.KeyState == types.KeyStatePendingReplicaDeletion
 }
 
-func newRegion(name string, settings awskms.Settings, l login, timing Timing) *region {
-	httpClient := egress.Command{}.Client(timing.Write)
+func newRegion(name string, settings awskms.Settings, l login, roots *x509.CertPool, timing Timing) *region {
+	httpClient := egress.Command{Roots: roots}.Client(timing.Write)
+	fips, dualStack := endpointStates(settings)
 	client := kms.New(kms.Options{
-		Region:       name,
-		BaseEndpoint: nilIfEmpty(settings.KMSEndpoint(name)),
-		Credentials:  l.provider(name, settings.STSEndpoint(name), httpClient),
-		HTTPClient:   httpClient,
-		Retryer:      aws.NopRetryer{}, // only the caller knows whether a call may be repeated, and where
+		Region:          name,
+		BaseEndpoint:    nilIfEmpty(settings.KMSEndpoint(name)),
+		EndpointOptions: kms.EndpointResolverOptions{UseFIPSEndpoint: fips, UseDualStackEndpoint: dualStack},
+		Credentials:     l.provider(name, settings, roots, httpClient),
+		HTTPClient:      httpClient,
+		Retryer:         aws.NopRetryer{}, // only the caller knows whether a call may be repeated, and where
 	})
 	return &region{name: name, prefix: settings.AliasPrefix(), client: client, timing: timing}
+}
+
+func endpointStates(s awskms.Settings) (fips aws.FIPSEndpointState, dualStack aws.DualStackEndpointState) {
+	if s.FIPS {
+		fips = aws.FIPSEndpointStateEnabled
+	}
+	if s.DualStack {
+		dualStack = aws.DualStackEndpointStateEnabled
+	}
+	return fips, dualStack
+}
+
+// readRoots returns nil, which stands for the system's roots, if there is no bundle.
+func readRoots(bundle string) (roots *x509.CertPool, err error) {
+	if bundle == "" {
+		return roots, nil
+	}
+
+	text, err := os.ReadFile(bundle)
+	if err != nil {
+		return nil, fmt.Errorf("%w: AWS_CA_BUNDLE: %v", ErrRefused, err)
+	}
+	roots = x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(text) {
+		return nil, fmt.Errorf("%w: AWS_CA_BUNDLE: %s has no PEM certificate", ErrRefused, bundle)
+	}
+	return roots, nil
 }
 
 func (r *region) snapshot() map[string]regionalKey {
@@ -104,6 +149,29 @@ func (r *region) remember(c regionalKey) {
 	copies := map[string]regionalKey{c.key.ID: c}
 	maps.Copy(copies, r.copies)
 	r.copies = copies
+}
+
+// noteState records that a key's state has kept it from signing. The error does not say which state, and that decides about a failover.
+func (r *region) noteState(ctx context.Context, id string, refusal error) {
+	c, known := r.snapshot()[id]
+	if c.unavailable() {
+		return
+	}
+
+	if known && !c.stopped() {
+		ctx, cancel := context.WithTimeout(ctx, r.timing.Sign)
+		defer cancel()
+		c = r.describe(ctx, id, c)
+	}
+	if !c.unavailable() {
+		r.noteRefusal(id, refusal)
+		return
+	}
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.copies = maps.Clone(r.copies)
+	r.copies[id] = c
 }
 
 // noteRefusal records that a key has refused to sign. The next refresh reads its state.

@@ -12,8 +12,8 @@ import (
 
 // Sign signs a digest in the first Region that can. An ECDSA signature is in DER.
 //
-// It fails over if a Region is unreachable, throttles, or does not know a new key yet. It does not fail over if the key's first Region has
-// disabled the key or denies access: an administrator has then decided that the key must not sign.
+// It fails over if a Region is unreachable, throttles, does not know a new key yet, or has lost its imported material. It does not fail
+// over if the key's first Region has disabled the key or denies access: an administrator has then decided that the key must not sign.
 //
 // KMS may have signed although its answer was lost. That signature is of the same digest, and nobody has received it.
 func (s *Store) Sign(ctx context.Context, id string, algorithm types.SigningAlgorithmSpec, digest []byte) ([]byte, error) {
@@ -40,7 +40,9 @@ func (s *Store) Sign(ctx context.Context, id string, algorithm types.SigningAlgo
 		switch {
 		case err == nil:
 			return signature, nil
-		case isAny(err, ErrKeyState, ErrDenied):
+		case errors.Is(err, ErrKeyState):
+			r.noteState(ctx, id, err)
+		case errors.Is(err, ErrDenied):
 			r.noteRefusal(id, err)
 		case errors.Is(err, ErrThrottled):
 			pause.wait(ctx)

@@ -71,9 +71,14 @@ func Open(ctx context.Context, settings awskms.Settings, pin string, timing Timi
 		return nil, err
 	}
 
+	roots, err := readRoots(settings.CABundle)
+	if err != nil {
+		return nil, err
+	}
+
 	s := &Store{settings: settings, timing: timing}
 	for _, name := range settings.Regions {
-		s.regions = append(s.regions, newRegion(name, settings, login, timing))
+		s.regions = append(s.regions, newRegion(name, settings, login, roots, timing))
 	}
 	s.Refresh(ctx)
 
@@ -123,9 +128,21 @@ func (s *Store) Keys() []Key {
 
 	var keys []Key
 	for _, id := range slices.Sorted(maps.Keys(byID)) {
-		keys = append(keys, byID[id])
+		k := byID[id]
+		k.Expires = s.firstExpiry(id)
+		keys = append(keys, k)
 	}
 	return keys
+}
+
+// firstExpiry returns zero if no Region's key material expires. Each replica has its own date.
+func (s *Store) firstExpiry(id string) (first time.Time) {
+	for _, r := range s.regions {
+		if at := r.snapshot()[id].key.Expires; !at.IsZero() && (first.IsZero() || at.Before(first)) {
+			first = at
+		}
+	}
+	return first
 }
 
 // holders returns the Regions that have a key, in the order of the settings.

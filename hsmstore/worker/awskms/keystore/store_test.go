@@ -282,6 +282,56 @@ func (a *account) stopped(s *keystore.Store) (ids []string) {
 	return ids
 }
 
+func TestExpiryOfKeyMaterialIsAnnounced(t *testing.T) {
+	t.Parallel()
+	a := newAccount(t, primary, replica)
+	s := a.open()
+	k := a.generate(s)
+
+	const day = 24 * time.Hour
+	a.SetExpiry(primary, k.ID, time.Now().Add(31*day))
+	expect.Equal(t, "the warnings 31 days before", a.warnings(s), "")
+
+	soon := time.Now().Add(29 * day).UTC()
+	a.SetExpiry(replica, k.ID, soon)
+	expect.Contains(t, "the warnings", a.warnings(s), "in eu-central-1 has key material that expires on "+soon.Format(time.DateOnly))
+	expect.Equal(t, "the key's first expiry", s.Keys()[0].Expires.Unix(), soon.Unix())
+	expect.Equal(t, "the stopped keys", a.stopped(s), nil)
+
+	a.SetExpiry(replica, k.ID, time.Time{})
+	expect.Equal(t, "the warnings after an import, without a full refresh", s.Warnings(t.Context()), nil)
+}
+
+func TestExpiredKeyMaterialFailsOver(t *testing.T) {
+	t.Parallel()
+	a := newAccount(t, primary, replica)
+	s := a.open()
+	k := a.generate(s)
+
+	a.SetExpiry(primary, k.ID, time.Now())
+	expect.ErrorIs(t, "the first signature", a.sign(s, k), nil)
+	expect.ErrorIs(t, "the next signature", a.sign(s, k), nil)
+	expect.ErrorIs(t, "a signature after a restart", a.sign(a.open(), k), nil)
+	expect.Equal(t, "signatures by the replica", a.calls("Sign", replica), 3)
+	expect.Contains(t, "the warnings", a.warnings(s), "import the same material again")
+	expect.Equal(t, "the stopped keys", a.stopped(s), nil)
+
+	a.SetExpiry(replica, k.ID, time.Now())
+	expect.ErrorIs(t, "signing without any material", a.sign(s, k), keystore.ErrKeyState)
+	expect.Equal(t, "the stopped keys then", a.stopped(s), []string{string(k.CKAID)})
+}
+
+func TestScheduledDeletionDoesNotFailOver(t *testing.T) {
+	t.Parallel()
+	a := newAccount(t, primary, replica)
+	s := a.open()
+	k := a.generate(s)
+
+	must(a.admin(primary).ScheduleKeyDeletion(t.Context(), &kms.ScheduleKeyDeletionInput{KeyId: &k.ID}))
+	expect.ErrorIs(t, "signing", a.sign(s, k), keystore.ErrKeyState)
+	expect.Equal(t, "signatures by the replica", a.calls("Sign", replica), 0)
+}
+
 func TestOnlyTheFirstRegionStopsAKey(t *testing.T) {
 	t.Parallel()
 	a := newAccount(t, primary, replica)

@@ -15,7 +15,7 @@ import (
 )
 
 // Warnings says what an operator must know although signing may still work: a Region that has failed, and a key that is disabled, about to
-// be deleted, or missing in a Region. For a healthy token this costs one call in each Region.
+// be deleted or to expire, or missing in a Region. For a healthy token this costs one call in each Region.
 func (s *Store) Warnings(ctx context.Context) []device.Warning {
 	s.refresh(ctx, false)
 
@@ -39,7 +39,7 @@ func (s *Store) Warnings(ctx context.Context) []device.Warning {
 				others = append(others, device.Warning{Text: text, Cause: c.denial.Error()})
 			case problem != "":
 				w := c.warning(name + " " + problem)
-				if c.stopped() && slices.Index(s.holders(id), r) == 0 {
+				if slices.Index(s.holders(id), r) == 0 && (c.stopped() || s.unavailableEverywhere(id)) {
 					w.StopsKey = c.key.CKAID
 				}
 				others = append(others, w)
@@ -54,6 +54,13 @@ func (s *Store) Warnings(ctx context.Context) []device.Warning {
 		}
 	}
 	return slices.Concat(outages, s.strandedKeys(keys), others)
+}
+
+func (s *Store) unavailableEverywhere(id string) bool {
+	return !slices.ContainsFunc(s.holders(id), func(r *region) bool {
+		c := r.snapshot()[id]
+		return !c.unavailable() && !c.stopped()
+	})
 }
 
 // strandedKeys warns of the keys that only failed Regions have, such as an adopted single-Region key.
@@ -94,6 +101,7 @@ func (c regionalKey) name(id string) string {
 // problem continues a sentence about the key, or is "".
 func (c regionalKey) problem() string {
 	const cancel = "; to keep it, run aws kms cancel-key-deletion and then aws kms enable-key; if it is not needed, delete its alias"
+	const reimport = "; import the same material again with aws kms import-key-material --expiration-model KEY_MATERIAL_DOES_NOT_EXPIRE"
 	switch {
 	case c.err != nil:
 		return "cannot be read; check its tag and the IAM policy"
@@ -105,10 +113,14 @@ func (c regionalKey) problem() string {
 		return "will be deleted after its replicas" + cancel
 	case c.metadata.KeyState == types.KeyStateDisabled:
 		return "is disabled; to use it, run aws kms enable-key"
+	case c.metadata.KeyState == types.KeyStatePendingImport:
+		return "has no key material (PendingImport)" + reimport
 	case c.metadata.KeyState != types.KeyStateEnabled:
 		return "is in the state " + string(c.metadata.KeyState)
 	case len(c.aliases) == 0:
 		return "has lost its alias, so a restart would not find it; see " + replicaHelp
+	case c.expiresSoon():
+		return "has key material that expires on " + c.key.Expires.UTC().Format(time.DateOnly) + ", when AWS deletes it" + reimport
 	}
 	return ""
 }

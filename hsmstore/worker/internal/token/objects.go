@@ -124,6 +124,10 @@ func (t *Token) describeKeys(p protocol.PinnedKey, identify bool) ([]protocol.To
 			return nil, err
 		}
 
+		if o.Expires, err = t.expiry(h); err != nil {
+			return nil, err
+		}
+
 		if PinnedClass(p) == pkcs11.CKO_SECRET_KEY {
 			if err := t.describeHMAC(h, &o, identify); err != nil {
 				return nil, err
@@ -330,3 +334,17 @@ func (t *Token) CheckMechanism(h pkcs11.ObjectHandle, alg *keyalg.Algorithm) err
 
 // ULongSize is the size of a CK_ULONG on the platforms that we build for, LP64.
 const ULongSize = 8
+
+// expiry returns the date on which the device deletes imported key material, or "". On other devices CKA_END_DATE has no effect (PKCS#11
+// v2.40 §4.7.2).
+func (t *Token) expiry(h pkcs11.ObjectHandle) (string, error) {
+	if !t.Vendor.ShowsImports {
+		return "", nil
+	}
+
+	v, err := t.Attributes(h, pkcs11.CKA_END_DATE)
+	if date := string(v[pkcs11.CKA_END_DATE]); len(date) == len("YYYYMMDD") {
+		return date[:4] + "-" + date[4:6] + "-" + date[6:], nil
+	}
+	return "", err
+}
