@@ -73,7 +73,7 @@ func (a Address) Find(m *pkcs11.Ctx) (*Token, pkcs11.TokenInfo, error) {
 		return nil, info, err
 	}
 
-	if a.LabelDecides && info.Label != a.Label {
+	if a.LabelDecides && !sameLabel(info.Label, a.Label) {
 		other := fmt.Errorf("%w: token %s has the label %q, and not %q", protocol.ErrForeign, SerialOf(info), info.Label, a.Label)
 		return nil, info, &protocol.Fault{Code: protocol.ExitForeign, Err: protocol.Forbidden(other)}
 	}

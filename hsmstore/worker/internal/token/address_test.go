@@ -17,6 +17,9 @@ func TestFindRefusesAnotherToken(t *testing.T) {
 		t.Fatal(err)
 	}
 
+	_, _, err = Address{Label: tokentest.Label + " (UserPIN)", LabelDecides: true}.Find(module)
+	expect.Outcome(t, "Find with the label of an older OpenSC", err, "")
+
 	for reason, address := range map[string]Address{
 		"":                  {Label: tokentest.Label, Serial: SerialOf(info), LabelDecides: true},
 		`and not "other"`:   {Label: "other", Serial: SerialOf(info), LabelDecides: true},

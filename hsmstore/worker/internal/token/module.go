@@ -84,7 +84,7 @@ func FindSlot(m *pkcs11.Ctx, label, serial string, others ...string) (uint, pkcs
 			continue
 		}
 
-		otherLabel := label != "" && ti.Label != label
+		otherLabel := label != "" && !sameLabel(ti.Label, label)
 		if serial == "" && otherLabel {
 			continue
 		}
@@ -99,8 +99,8 @@ func FindSlot(m *pkcs11.Ctx, label, serial string, others ...string) (uint, pkcs
 	// A stranger counts as having taken the enrolled token's place if it has its label, or is the only token there.
 	none := pkcs11.TokenInfo{}
 	instead := slices.IndexFunc(strangers, func(ti pkcs11.TokenInfo) bool {
-		sameLabel := label != "" && ti.Label == label
-		return sameLabel || seen == 1
+		hasLabel := label != "" && sameLabel(ti.Label, label)
+		return hasLabel || seen == 1
 	})
 
 	switch {
@@ -119,6 +119,12 @@ func FindSlot(m *pkcs11.Ctx, label, serial string, others ...string) (uint, pkcs
 
 	return 0, none, protocol.Faultf(protocol.ExitToken, "%w: no token with label %q, serial number %q in %d slots",
 		protocol.ErrToken, label, serial, len(slots))
+}
+
+// sameLabel disregards the name of a card's only PIN, which OpenSC appends to the label before version 0.26 (its commit 259decf65).
+func sameLabel(a, b string) bool {
+	const pinName = " (UserPIN)"
+	return strings.TrimSuffix(a, pinName) == strings.TrimSuffix(b, pinName)
 }
 
 // SerialOf returns the identifier under which a token is enrolled. That is its serial number, or its label if it shows none
