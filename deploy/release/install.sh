@@ -98,6 +98,10 @@ END
 
 install_with_dnf() {
 	refuse_beside_archive
+
+	# The operator's own lines stay, such as the exclude that holds back upgrades.
+	ours='^[[:space:]]*(\[chancery\]|(name|baseurl|gpgcheck|repo_gpgcheck|gpgkey)[[:space:]]*=)'
+	kept=$(grep -Esv "$ours" /etc/yum.repos.d/chancery.repo) || true
 	add_repository /etc/pki/rpm-gpg/RPM-GPG-KEY-chancery /etc/yum.repos.d/chancery.repo \
 		dnf makecache -y --refresh --repo chancery --setopt chancery.skip_if_unavailable=0 <<END
 [chancery]
@@ -106,10 +110,11 @@ baseurl=$url/rpm
 gpgcheck=1
 repo_gpgcheck=1
 gpgkey=file:///etc/pki/rpm-gpg/RPM-GPG-KEY-chancery
+$kept
 END
 
 	! rpm --quiet --query chancery || leave_installed
-	$sudo dnf install -y chancery chancery-clients </dev/null ||
+	$sudo dnf install -y --setopt disable_excludes=chancery chancery chancery-clients </dev/null ||
 		fail "dnf could not install the package; fix the error above, and run this script again"
 }
 

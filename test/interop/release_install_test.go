@@ -146,6 +146,11 @@ func (r release) installsWithDNF(t *testing.T) {
 	}
 	awaitIssuing(t, c.Machine)
 
+	c.must("echo exclude=chancery | sudo tee -a /etc/yum.repos.d/chancery.repo")
+	c.must(script)
+	c.must(`test "$(grep -cx exclude=chancery /etc/yum.repos.d/chancery.repo)" = 1`)
+	c.must("sudo sed -i /^exclude/d /etc/yum.repos.d/chancery.repo")
+
 	c.keepsData(namedBlock(t, installation, "uninstall-dnf"), namedBlock(t, downloadPage, "dnf"))
 }
 
