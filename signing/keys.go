@@ -32,6 +32,8 @@ type KeyView struct {
 	Chain [][]byte
 	// Witnessed says that each signature waits for witnesses. Only [Signer.Show] sets it.
 	Witnessed bool
+	// MaxUpload is the size of the largest file that the server accepts, in bytes. Only [Signer.Show] sets it.
+	MaxUpload int64
 
 	versions versions.Signing
 }
@@ -80,6 +82,9 @@ func (s *Signer) Show(ctx context.Context, name string) (*KeyView, error) {
 		return nil, err
 	}
 
+	if s.cfg.Spool != nil {
+		v.MaxUpload = s.cfg.Spool.limit(v.Policy.MaxSize)
+	}
 	v.Witnessed = slices.ContainsFunc(s.cfg.Keys.Keys(), func(k hsmstore.KeyInfo) bool {
 		return k.Name == v.versions.Current.Name() && k.Witnesses != nil
 	})

@@ -66,12 +66,17 @@ type Upload struct {
 // Spooled is a file in the spool. Closing it deletes it.
 type Spooled struct{ *os.File }
 
+// limit returns the size limit for a file that has its own limit, or 0.
+func (s *Spool) limit(own int64) int64 {
+	if own > 0 {
+		return min(s.most, own)
+	}
+	return s.most
+}
+
 // Keep spools an upload. Errors: *refusal.Error with TooLarge, ErrDiskFull, ErrCutOff, and the body's own if the server is busy.
 func (s *Spool) Keep(u Upload) (*Spooled, error) {
-	most := s.most
-	if u.Most > 0 {
-		most = min(most, u.Most)
-	}
+	most := s.limit(u.Most)
 	if u.Size > most {
 		return nil, tooLong(most)
 	}

@@ -1,6 +1,7 @@
 package signing
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/x509"
@@ -58,7 +59,7 @@ var ErrClock = clienterror.New("the clock is unreliable", clienterror.Unavailabl
 // ErrNoStamps means that the cluster has no key for time-stamps.
 var ErrNoStamps = clienterror.New(
 	"there is no key for time-stamps; officers can generate one: "+createStampKey,
-	clienterror.Unavailable,
+	clienterror.NotSetUp,
 	"there is no key for time-stamps here that works (ML-DSA keys stamp only ML-DSA signatures); sign with --no-timestamp, or have the "+
 		"officers enable or generate one: "+createStampKey)
 
@@ -155,8 +156,13 @@ func (a *Authority) Stamp(ctx context.Context, r timestamp.Request, requester, c
 		return nil, err
 	}
 
-	err = ErrNoStamps
-	for _, k := range chosen(working, r.Signer) {
+	keys := chosen(working, r.Signer)
+	if len(keys) == 0 {
+		return nil, ErrNoStamps
+	}
+
+	var failures error
+	for _, k := range keys {
 		if len(k.Ready) == 0 {
 			continue
 		}
@@ -169,12 +175,10 @@ func (a *Authority) Stamp(ctx context.Context, r timestamp.Request, requester, c
 			return nil, failed
 		}
 
-		if err = errors.Join(failed, err); errors.Is(err, ErrNoStamps) {
-			err = failed
-		}
+		failures = errors.Join(failed, failures)
 	}
 
-	return nil, err
+	return nil, cmp.Or(failures, hsmstore.ErrUnavailable)
 }
 
 func (a *Authority) working(ctx context.Context) ([]workingKey, error) {

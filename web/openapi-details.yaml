@@ -4577,6 +4577,7 @@ components:
         openpgp: {type: string, description: 'Public key for OpenPGP, armored.'}
         caller: {type: string, description: The name that a visible signature shows for the one who asks.}
         witnessed: {type: boolean, description: 'Each signature waits for witnesses, so send more requests at a time. Absent in lists.'}
+        max_upload: {type: integer, description: 'The largest file that can be uploaded for this key, in bytes. Absent in lists.'}
     Policy:
       type: object
       additionalProperties: false

@@ -27,6 +27,7 @@ const (
 	Incomplete               // the request broke off
 	Conflict                 // another request changed the object first
 	NotFound                 // the object does not exist
+	NotSetUp                 // officers must first create or enable something, so waiting does not help
 )
 
 // classes holds what all failures of a class have in common.
@@ -39,6 +40,7 @@ var classes = map[Class]struct{ status, retryAfter int }{
 	Incomplete:  {status: http.StatusBadRequest},
 	Conflict:    {status: http.StatusConflict},
 	NotFound:    {status: http.StatusNotFound},
+	NotSetUp:    {status: http.StatusConflict},
 }
 
 // Status returns the HTTP status of the class.

@@ -24,10 +24,11 @@ type Key struct {
 	Hash      string         `json:"hash"`                  // by which files are hashed for it
 	Formats   []string       `json:"formats"`
 	Policy    jsontext.Value `json:"policy"`
-	Chain     string         `json:"chain,omitempty"`    // PEM, its certificate first
-	OpenPGP   string         `json:"openpgp,omitempty"`  // public key, armored
-	Caller    string         `json:"caller,omitempty"`   // the name that a visible signature shows for the requester
-	Witnessed bool           `json:"witnessed,omitzero"` // each signature waits for witnesses
+	Chain     string         `json:"chain,omitempty"`     // PEM, its certificate first
+	OpenPGP   string         `json:"openpgp,omitempty"`   // public key, armored
+	Caller    string         `json:"caller,omitempty"`    // the name that a visible signature shows for the requester
+	Witnessed bool           `json:"witnessed,omitzero"`  // each signature waits for witnesses
+	MaxUpload int64          `json:"max_upload,omitzero"` // the largest file that the server accepts, in bytes
 
 	Timestamps   []string `json:"timestamps,omitempty"`    // the formats that get a timestamp by default
 	NoTimestamps string   `json:"no_timestamps,omitempty"` // why other formats that could carry a timestamp get none

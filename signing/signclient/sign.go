@@ -201,6 +201,9 @@ func (s *session) sign(ctx context.Context, j job) (result, error) {
 // describe reads a file, and says what its signatures would be over. A package whose content is signed has no target yet.
 func (s *session) describe(ctx context.Context, f *source) (release.File, *target, error) {
 	described := release.File{Name: filepath.ToSlash(f.path)}
+	if most := s.key.MaxUpload; s.options.upload && most > 0 && f.opened.Size() > most {
+		return described, nil, fmt.Errorf("%s is too large for --upload: files of at most %d bytes are accepted", f.path, most)
+	}
 
 	var err error
 	if !f.detached {

@@ -41,6 +41,7 @@ func (s *server) Send(_ context.Context, op api.Operation, id string, body []byt
 		chain := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.shown.Chain[0].Raw})
 		answer = map[string]any{
 			"name": "release", "hash": "sha256", "formats": []string{"powershell", "msi", "cab", "cms"}, "chain": string(chain),
+			"max_upload": 10,
 		}
 		if s.mldsa {
 			answer = map[string]any{"name": "release", "hash": "sha512", "formats": []string{"cms", "cms-attached"}, "chain": string(chain)}
@@ -97,6 +98,21 @@ func command(t *testing.T, c *cobra.Command, args ...string) (code int, said str
 	}
 
 	return code, fmt.Sprint(out.String(), err)
+}
+
+func TestOversizedUploadIsRefusedFirst(t *testing.T) {
+	for size, reason := range map[int]string{10: "a file has left the machine", 11: "at most 10 bytes"} {
+		path := filepath.Join(t.TempDir(), "notes.txt")
+		if err := os.WriteFile(path, make([]byte, size), 0o600); err != nil {
+			t.Fatal(err)
+		}
+
+		s := server{t: t, shown: softsigner.New(t, "P-256")}
+		code, said := command(t, signclient.SignCommand(&s, "release"), path, "--detached", "--upload")
+		if code != 1 || !strings.Contains(said, reason) {
+			t.Errorf("a file of %d bytes: exit code %d and %q, want 1 and %q", size, code, said, reason)
+		}
+	}
 }
 
 // What a server sends is only kept if it is a signature of this file by this key; else nothing is changed

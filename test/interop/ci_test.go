@@ -138,6 +138,7 @@ func TestJobsSignByTheirLogin(t *testing.T) {
 	t.Run("and before the key signs", func(t *testing.T) {
 		out, _ := s.Try("sign", s.TempFile("notes.txt", "text"))
 		expect.Contains(t, "sign", out, "no key for time-stamps")
+		expect.Lacks(t, "sign", out, "Temporarily")
 		expect.Equal(t, "orphans in the audit log", s.Settled().Orphans, 0)
 		s.Command(0, "key", "enable", "timestamp", "--reason", "a test")
 	})

@@ -62,6 +62,7 @@ var classes = map[clienterror.Class]Slug{
 	clienterror.Incomplete:  MalformedRequest,
 	clienterror.Conflict:    Conflict,
 	clienterror.NotFound:    NotFound,
+	clienterror.NotSetUp:    HSMConflict,
 }
 
 // For turns any error into what the client is told.

@@ -339,6 +339,7 @@ func signingKeyOf(v signing.KeyView) (signapi.Key, error) {
 		Policy:    policy,
 		Chain:     web.PEMText(v.Chain...),
 		Witnessed: v.Witnessed,
+		MaxUpload: v.MaxUpload,
 
 		Timestamps:   v.Timestamps,
 		NoTimestamps: v.NoTimestamps.String(),

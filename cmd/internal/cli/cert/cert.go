@@ -101,7 +101,8 @@ func certListCommand() *cobra.Command {
 	v.Flags(c)
 	c.Flags().IntVar(&limit, "limit", limit, "maximum number of results")
 	c.Flags().StringVar(&order, "sort", "",
-		strings.Join(orders, ", ")+"; default: newest, but a table of a search by expiry begins with what expires first")
+		fmt.Sprintf("%s (for at most %d matches); default: newest, but a table of a search by expiry begins with what expires first",
+			strings.Join(orders, ", "), catalog.MaxSorted))
 	command.CompleteFlag(c, "sort", command.FixedWords(orders...))
 	command.CompleteArg(c, searchWords)
 	return command.Needs(c, rbac.ReadCertificates)
