@@ -86,7 +86,7 @@ var only = []struct{ imported, by, why string }{
 	{"github.com/go-webauthn/webauthn/webauthn", "web/console/passkey", "passkey ceremonies are in one room"},
 	{"github.com/coreos/go-oidc", "admin/oidc", "one room decides who signs in"},
 	{"github.com/aws/aws-sdk-go-v2/config", "internal/awsauth", "the clients that it makes would connect past package egress"},
-	{"github.com/aws/aws-sdk-go-v2/service", "ops/publish hsmstore/worker/awskms", "each service of AWS adds megabytes to a program"},
+	{"github.com/aws/aws-sdk-go-v2/service", "ops/publish hsmstore/worker/awskms internal/awsauth", "each service adds megabytes"},
 	{"github.com/yuin/goldmark", "web/manual", "one package renders Markdown"},
 	{"github.com/labstack/echo", "web", "the HTTP framework can be replaced in one room"},
 }

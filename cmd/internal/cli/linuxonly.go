@@ -22,7 +22,7 @@ var linuxOnly = map[string]string{
 	"backup settings": onServer, "backup verify": onServer,
 
 	"audit open": onServer, "audit keys": onServer, "audit surplus": onServer, "audit repair": onServer,
-	"audit revoke-missing": onServer, "audit adopt": onServer,
+	"audit revoke-missing": onServer, "audit adopt": onServer, "audit confirm-no-rollback": onServer,
 
 	"hsm qualify": onServer, "hsm retry-pin": onServer,
 	"hsm trust": onServer, "hsm supply-so-pins": onServer, "hsm prepare": onServer, "hsm iam-policy": onServer,

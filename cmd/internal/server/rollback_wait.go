@@ -172,7 +172,8 @@ func (s *storage) waitUnchecked(ctx context.Context, answers *sourceAnswers) err
 func uncheckedFinding(missing []string) api.Finding {
 	return api.Finding{
 		Job: "server", Check: "not-ready", Severity: "broken",
-		Text: "The server grants nothing until it has checked for a rollback, and has no answer from " + strings.Join(missing, " or ") + ".",
+		Text: "The server grants nothing until it has checked for a rollback, and has no answer from " +
+			strings.Join(missing, " or ") + ".",
 		Remedy: "Fix the error in the server's log. Or, if neither this machine nor the database was restored from a snapshot, " +
 			"run on the server: chancery audit confirm-no-rollback",
 	}
