@@ -54,6 +54,62 @@ func TestFailover(t *testing.T) {
 	t.Logf("%d certificates before and %d after; signing %s after the new primary answered", before, len(l.Issued)-before, again)
 }
 
+// The same with two nodes behind PgBouncer, which has its defaults and is redirected to the standby. While the primary has no standby,
+// nothing is acknowledged, and status and doctor say why.
+func TestFailoverBehindAPooler(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+
+	primary := pgcluster.New(t)
+	pooler := primary.Pooler(t, primary.Database())
+	standby := primary.Standby(t, true)
+	a := site.NewOn(t, pooler.URL())
+	a.Start()
+	b := a.AnotherNode("second")
+	b.Start()
+
+	loads := []*site.Load{a.Load(8), b.Load(8)}
+	issueMore := func() {
+		t.Helper()
+		for _, l := range loads {
+			before := len(l.Snapshot())
+			await.Until(t, "50 more certificates are issued", func() bool { return len(l.Snapshot()) > before+50 })
+		}
+	}
+	issueMore()
+
+	standby.Stop(syscall.SIGINT)
+	for _, node := range []*site.Site{a, b} {
+		await.Until(t, "status names the standby", func() bool {
+			out, code := node.Try("status")
+			return code == 1 && strings.Contains(out, "Start or repair the standby")
+		})
+	}
+	expect.Contains(t, "doctor", a.Command(1, "doctor", "--config", a.OverlayFile), "synchronous_standby_names = 'standby'")
+	standby.Start()
+	issueMore()
+
+	primary.Stop(syscall.SIGKILL)
+	standby.Promote()
+	pooler.Redirect(standby.Address())
+	issueMore()
+
+	client, token := a.Client(), a.Token()
+	for _, l := range loads {
+		l.End()
+	}
+	for _, l := range loads {
+		for _, serial := range l.Issued {
+			if status, err := a.API(client, token, "GET", "/api/v1/certificates/"+serial, nil, nil); status != http.StatusOK {
+				t.Errorf("acknowledged certificate %s is lost: %v", serial, err)
+			}
+		}
+		a.AwaitRevoked(l.Revoked...)
+	}
+	a.Settled()
+	witness(a)
+}
+
 // A standby that was behind is promoted: the running server notices that entries are lost
 // and signs nothing more, and no start continues from there.
 func TestFailoverLosesEntries(t *testing.T) {
