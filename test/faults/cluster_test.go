@@ -44,6 +44,7 @@ type cluster struct {
 	nodes    []*node
 	users    int                // of each node: 2 with a signer
 	postgres *pgcluster.Cluster // nil: SQLite
+	pooler   *pooler            // nil: the links lead to PostgreSQL
 	database string             // its URL, past the links
 	hsms     map[string]*hsmfault.Control
 	disks    map[string]*disk.Disk // of each node, the database and the archive; none if the machine cannot make any
@@ -93,6 +94,7 @@ func newCluster(t *testing.T, nodes, users int) *cluster {
 		c.postgres = pgcluster.New(t, fmt.Sprint("max_connections=", 50*nodes))
 		c.postgres.MoveTo(filepath.Join(c.dir, "database"))
 		c.database = c.postgres.Database()
+		c.addPooler(nodes)
 	}
 	for i := range nodes {
 		c.addNode(nodeName(i))
@@ -169,7 +171,7 @@ func (c *cluster) addNode(name string) {
 	}
 
 	if c.hasPostgres() {
-		n.link = newLink(c.t, c.postgres.Socket())
+		n.link = newLink(c.t, c.databaseSocket())
 	} else {
 		n.DatabaseURL = "sqlite:" + filepath.Join(n.Dir, "chancery.db")
 	}
@@ -319,5 +321,6 @@ func (c *cluster) killPostgres() {
 func (c *cluster) startPostgres() {
 	if c.hasPostgres() && !c.postgres.Running() {
 		c.postgres.Start()
+		c.awaitPooler()
 	}
 }

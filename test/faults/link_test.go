@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"io"
 	"net"
 	"sync"
 	"testing"
@@ -23,7 +24,7 @@ type link struct {
 	mu          sync.Mutex
 	changed     *sync.Cond
 	state       linkState
-	connections map[net.Conn]bool
+	connections map[net.Conn]bool // false: see abandonSessions
 }
 
 func newLink(t *testing.T, socket string) *link {
@@ -82,8 +83,13 @@ func (l *link) serve(node net.Conn, socket string) {
 	<-ended
 
 	l.mu.Lock()
+	abandoned := !l.connections[node]
 	delete(l.connections, node)
 	l.mu.Unlock()
+
+	if abandoned {
+		_, _ = io.Copy(io.Discard, database) // until the other side ends the session
+	}
 }
 
 // forward copies one direction. A link that is silent does not pass on the end of a connection either.
