@@ -11,6 +11,8 @@ type Status struct {
 	Findings []Finding `json:"findings"` // worst first
 	Ends     []End     `json:"ends"`     // within 30 days, earliest first
 	Notes    []Note    `json:"notes,omitempty"`
+
+	Restorable bool `json:"restorable"` // the keys and the database could be restored after the loss of the machine
 }
 
 // Job is something that users rely on the CA for.

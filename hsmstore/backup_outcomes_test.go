@@ -21,12 +21,6 @@ func withBackup(t *testing.T) *simulated {
 	return s
 }
 
-func (s *simulated) lastFailureOfBackup() string {
-	all, err := s.Store.Backups.RecipientStatuses(s.ctx)
-	must(err)
-	return all[0].Failure
-}
-
 func TestEntriesOfABackupHSM(t *testing.T) {
 	t.Parallel()
 	s := withBackup(t)
@@ -57,14 +51,15 @@ func TestEntriesOfABackupHSM(t *testing.T) {
 	})
 }
 
-func TestFailedVerificationIsShownUntilOnePasses(t *testing.T) {
+func TestVerificationReportsHowItFailed(t *testing.T) {
 	t.Parallel()
 	s := withBackup(t)
 	verify := func(ctx context.Context) error { return errorOf(s.Store.Backups.VerifyBackup(ctx, "far")) }
 
 	s.Next("far: prove", storetest.Replying([]protocol.BackupProof{{Why: "no KEK"}, {Why: "no KEK"}}))
-	expect.ErrorIs(t, "a verification of bad backups", verify(s.ctx), nil)
-	expect.Equal(t, "the failure", s.lastFailureOfBackup(), "papers: no KEK")
+	checks, err := s.Store.Backups.VerifyBackup(s.ctx, "far")
+	expect.ErrorIs(t, "a verification of bad backups", err, nil)
+	expect.Equal(t, "the failure", checks[0].Why, "no KEK")
 	s.expectInOrder()
 
 	ctx, cancel := context.WithCancel(s.ctx)
@@ -73,15 +68,12 @@ func TestFailedVerificationIsShownUntilOnePasses(t *testing.T) {
 		return storetest.ErrInjected
 	})
 	expect.ErrorIs(t, "a verification whose caller leaves", verify(ctx), context.Canceled)
-	expect.Equal(t, "the failure after that", s.lastFailureOfBackup(), "papers: no KEK")
 
 	s.Fail("far: prove", "entry key-proof orphan")
 	expect.Error(t, "a verification whose process fails", verify(s.ctx), injected)
-	expect.Contains(t, "the failure after that", s.lastFailureOfBackup(), injected)
 	s.expectLog("intent stays open for now")
 
 	expect.ErrorIs(t, "a verification of good backups", verify(s.ctx), nil)
-	expect.Equal(t, "the failure in the end", s.lastFailureOfBackup(), "")
 }
 
 func TestKEKsOfAFailedBackupStayOnlyIfAKeyNeedsThem(t *testing.T) {

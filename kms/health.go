@@ -50,17 +50,28 @@ type KeyHealth struct {
 	Versions []string // keys of the cluster that are not retired
 	Waiting  string   // the newest version, if it does not encrypt for lack of a backup
 	Encrypts bool     // some version does
+
+	withVendor bool // its policy has vendor_backup
 }
 
 // HealthFacts are the facts of all encryption keys.
 type HealthFacts []KeyHealth
+
+func (keys HealthFacts) vendorBackups() (versions []string) {
+	for _, k := range keys {
+		if k.withVendor {
+			versions = append(versions, k.Versions...)
+		}
+	}
+	return versions
+}
 
 func (h health) collect(ctx context.Context, setup *healthcheck.Setup) (healthcheck.Facts, error) {
 	encryption, quotas, err := h.read(ctx, setup)
 	if err != nil {
 		return healthcheck.Facts{}, err
 	}
-	return healthcheck.Facts{Quotas: quotas, Evaluator: encryption.Evaluate}, nil
+	return healthcheck.Facts{Quotas: quotas, VendorBackups: encryption.vendorBackups(), Evaluator: encryption.Evaluate}, nil
 }
 
 func (h health) guard(ctx context.Context, setup *healthcheck.Setup) (healthcheck.Facts, error) {
@@ -68,7 +79,7 @@ func (h health) guard(ctx context.Context, setup *healthcheck.Setup) (healthchec
 	if err != nil {
 		return healthcheck.Facts{}, err
 	}
-	return healthcheck.Facts{Evaluator: encryption.EvaluateData}, nil
+	return healthcheck.Facts{VendorBackups: encryption.vendorBackups(), Evaluator: encryption.EvaluateData}, nil
 }
 
 // searchTime bounds the searches of the audit log in one reading. Their answers are remembered, so the next reading gets further.
@@ -89,7 +100,7 @@ func (h health) read(ctx context.Context, setup *healthcheck.Setup) (encryption 
 		if k.Purpose != audit.PurposeEncryption || newest.State() == hsmstore.KeyDestroyed {
 			continue
 		}
-		one := KeyHealth{Name: k.Name, Encrypts: !newest.Lost() || !k.Policy.VendorBackup}
+		one := KeyHealth{Name: k.Name, Encrypts: !newest.Lost() || !k.Policy.VendorBackup, withVendor: k.Policy.VendorBackup}
 		for _, v := range k.Versions() {
 			if v.Number >= k.Policy.OldestVersion {
 				one.Versions = append(one.Versions, v.Name())
@@ -97,7 +108,7 @@ func (h health) read(ctx context.Context, setup *healthcheck.Setup) (encryption 
 		}
 
 		// The exact answer may take a search of the audit log. The finding about the backup covers the keys that are not asked.
-		backedUp := k.Policy.VendorBackup || setup.BackedUp(newest.Name(), newest.CreationEntry())
+		backedUp := k.Policy.VendorBackup || setup.BackedUp(newest.Name())
 		shown := waiting < healthcheck.MaxShown || slices.ContainsFunc(k.Versions(), Version.Lost)
 		if !backedUp && shown && time.Since(begun) < searchTime {
 			current, err := h.service.Current(ctx, k)

@@ -1604,6 +1604,16 @@ paths:
       responses:
         '200': {description: Done., content: {application/json: {schema: {$ref: '#/components/schemas/Nothing'}}}}
         '409': {$ref: '#/components/responses/Problem'}
+  /api/v1/keys/{name}/confirm-backup:
+    parameters: [{$ref: '#/components/parameters/Name'}]
+    post:
+      tags: [hsm]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/Because'}}}
+      responses:
+        '200': {description: Done., content: {application/json: {schema: {$ref: '#/components/schemas/Nothing'}}}}
+        '409': {$ref: '#/components/responses/Problem'}
   /api/v1/descendants:
     get:
       tags: [certificates]
@@ -3703,7 +3713,7 @@ components:
     Candidate: {type: object, required: [name, serial, probe_key], properties: {name: {type: string}, serial: {type: string}, label: {type: string}, manufacturer: {type: string}, model: {type: string}, firmware: {type: string}, probe_key: {type: string}, checkpoint_key: {type: string}, checkpoint_algorithm: {type: string}, role: {type: string}, module: {type: string}, replication: {type: string}, weak_unwrap: {type: boolean}}}
     Drift: {type: object, required: [at, findings, asked], properties: {at: {type: string, format: date-time}, findings: {type: array, items: {type: object}}, asked: {type: array, items: {type: string}}, unasked: {type: array, items: {type: string}}, unreachable: {type: array, items: {type: string}}}}
     BackupRecipients: {type: object, required: [recipients], properties: {recipients: {type: array, items: {$ref: '#/components/schemas/BackupRecipient'}}}}
-    BackupRecipient: {type: object, required: [name, serial, label, removed, keys, missing, left_out], properties: {name: {type: string}, serial: {type: string}, label: {type: string}, removed: {type: boolean, description: It gets no more keys.}, keys: {type: integer}, missing: {type: array, items: {type: string}}, left_out: {type: object, additionalProperties: {type: string}}}}
+    BackupRecipient: {type: object, required: [name, serial, label, removed, keys, missing, left_out], properties: {name: {type: string}, serial: {type: string}, label: {type: string}, removed: {type: boolean, description: It gets no more keys.}, keys: {type: integer}, missing: {type: array, items: {type: string}}, left_out: {type: object, additionalProperties: {type: string}}, failure: {type: string, description: Why its last verification failed.}}}
     BackupCandidate: {type: object, required: [name, serial], properties: {name: {type: string}, serial: {type: string}}}
     BackupManifest: {type: object, required: [name, manifest, proof], properties: {name: {type: string}, manifest: {type: string, format: byte}, proof: {type: string, format: byte, description: C2SP tlog-proof}}}
     BackupChecks: {type: object, required: [keys], properties: {keys: {type: array, items: {type: object, required: [key, spki_sha256, ok, ms], properties: {key: {type: string}, spki_sha256: {type: string}, ok: {type: boolean}, why: {type: string}, ms: {type: integer}}}}}}
@@ -3905,6 +3915,7 @@ components:
       required: [state, node, at, jobs, findings, ends]
       properties:
         state: {enum: [ok, warning, broken], description: The worst of all jobs.}
+        restorable: {type: boolean, description: The keys and the database could be restored after the loss of the machine.}
         node: {type: string}
         at: {type: string, format: date-time}
         jobs:

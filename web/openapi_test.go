@@ -526,6 +526,7 @@ func TestAnswersMatchOpenAPI(t *testing.T) {
 		{"backup candidate", Call{Path: "/api/v1/hsm/backup-candidates/far"}, nil, 200, ""},
 		{"backup candidate not configured", Call{Path: "/api/v1/hsm/backup-candidates/far"}, hsmstore.ErrNoRecipient, 404, "not-found"},
 		{"manifest", Call{Method: post, Path: "/api/v1/hsm/backups/far/manifest", Body: `{}`}, nil, 200, ""},
+		{"confirm a backup", Call{Method: post, Path: "/api/v1/keys/issuing/confirm-backup", Body: `{"reason": "tape 7"}`}, nil, 200, ""},
 		{"verify a backup", Call{Method: post, Path: "/api/v1/hsm/backups/far/verify", Body: `{}`}, nil, 200, ""},
 		{"back up the database", Call{Method: post, Path: "/api/v1/backups", Body: `{}`}, nil, 200, ""},
 		{"verify", Call{Method: post, Path: "/api/v1/hsm/verify", Body: `{}`}, nil, 200, ""},

@@ -64,7 +64,7 @@ func (s *Reader) Backups(ctx context.Context, recipient string) (out []record.Ba
 		b := record.BackupRecord{Recipient: recipient}
 		var id []byte
 		var kek string
-		if err := rows.Scan(&id, &b.Way, &kek, &b.Blob); err != nil {
+		if err := rows.Scan(&id, &b.Way, &kek, &b.Blob, &b.Leaf); err != nil {
 			return err
 		}
 		if err := json.Unmarshal([]byte(kek), &b.KEK); err != nil {
@@ -74,7 +74,7 @@ func (s *Reader) Backups(ctx context.Context, recipient string) (out []record.Ba
 		copy(b.Key[:], id)
 		out = append(out, b)
 		return nil
-	}, "SELECT key_id, way, kek, blob FROM hsm_backup WHERE recipient = ? ORDER BY leaf", recipient)
+	}, "SELECT key_id, way, kek, blob, leaf FROM hsm_backup WHERE recipient = ? ORDER BY leaf", recipient)
 
 	return out, err
 }

@@ -44,15 +44,17 @@ type Setup struct {
 	Profiles map[string]*certprofile.Profile // by name
 	Keys     []hsmstore.KeyInfo
 
-	// BackedUp reports whether a key, which was created in an entry of the audit log, is on a backup HSM and older than that HSM's last
-	// manifest.
-	BackedUp func(key string, entry uint64) bool
+	// BackedUp reports whether a key could be restored from a backup HSM.
+	BackedUp func(key string) bool
 }
 
 // Facts are the values that a feature has collected.
 type Facts struct {
 	Routes []Route
 	Quotas []Quota
+
+	// VendorBackups are the keys of which a policy states that the HSM's vendor backs them up.
+	VendorBackups []string
 
 	// Certified are the keys, by the SHA-256 of their SPKI, about which the evaluator will ask [Present.CertificateEnds].
 	Certified [][32]byte

@@ -21,6 +21,8 @@ var (
 	CreateManifest = api.Post[api.Empty, BackupManifest]("/api/v1/hsm/backups/{name}/manifest", rbac.ManageBackups, api.Slow)
 	// VerifyBackup verifies every key of a backup on its recipient.
 	VerifyBackup = api.Post[api.Empty, BackupChecks]("/api/v1/hsm/backups/{name}/verify", rbac.ManageBackups, api.Slow)
+	// ConfirmVendorBackup records that the HSM vendor's backup has a key which no backup HSM can hold.
+	ConfirmVendorBackup = api.Post[api.ReasonRequest, api.Empty]("/api/v1/keys/{name}/confirm-backup", rbac.ManageBackups)
 )
 
 // BackupRecipient is a recipient in responses.
@@ -32,6 +34,8 @@ type BackupRecipient struct {
 	Keys    int               `json:"keys"`     // the number of keys that the recipient has
 	Missing []string          `json:"missing"`  // keys that the recipient should have but lacks
 	LeftOut map[string]string `json:"left_out"` // keys that no backup holds, and why
+
+	Failure string `json:"failure,omitempty"` // why its last verification failed
 }
 
 // BackupRecipients is the response to GET /api/v1/hsm/backups.

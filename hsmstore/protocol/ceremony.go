@@ -6,6 +6,7 @@ import (
 
 	"chancery/audit/logformat"
 	"chancery/hsmstore/device"
+	"chancery/internal/disks"
 )
 
 // A ceremony is a dialogue with one short-lived process per HSM: one JSON command, one JSON reply. The first command brings the Approval,
@@ -43,6 +44,8 @@ type TokenInfo struct {
 	Model        string `json:"model"`
 	Firmware     string `json:"firmware"`
 	Mechanisms   []uint `json:"mechanisms"`
+
+	Disk disks.FileSystem `json:"disk,omitzero"` // that has the files of a SoftHSM token
 
 	Profile device.Profile `json:"profile"`
 }

@@ -28,6 +28,8 @@ type BackupRecord struct {
 	Way       int                // index into the ways of wrapping; kept in manifests, so never renumbered
 	KEK       protocol.BackupKEK // the KEK that unwraps the key, on the recipient's token
 	Blob      []byte             // opens only inside the recipient's token
+
+	Leaf uint64 `json:"-"` // index of its entry; as a row change: 0, meaning the entry it commits with
 }
 
 // PutRecipient stores a recipient with the OpBackup entry of its designation. What it had before, if it was designated and removed, stays.

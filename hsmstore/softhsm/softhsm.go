@@ -1,4 +1,4 @@
-// Package softhsm sets up SoftHSM tokens for development and tests.
+// Package softhsm sets up SoftHSM tokens for development and tests, and finds the disk of any SoftHSM token.
 package softhsm
 
 import (
@@ -14,6 +14,7 @@ import (
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/softhsm/distro"
+	"chancery/internal/disks"
 	"chancery/internal/safefile"
 )
 
@@ -89,4 +90,16 @@ func InitToken(ctx context.Context, cfg hsmconfig.HSM, label string) error {
 	defer c.End()
 
 	return c.Do(ctx, protocol.CmdInit, protocol.InitToken{Label: label}, &struct{}{})
+}
+
+// DiskOf returns the file system that has the files of a token; none if the token is not SoftHSM's. It needs no PIN. The error for a token
+// that is not connected wraps protocol.ErrToken.
+func DiskOf(ctx context.Context, token hsmconfig.HSM) (disks.FileSystem, error) {
+	c, err := process.OpenCeremony(ctx, process.Launcher{HSM: token}, protocol.PINs{}, protocol.OpenCeremony{Serial: token.TokenSerial})
+	if err != nil {
+		return disks.FileSystem{}, err
+	}
+	defer c.End()
+
+	return c.Token.Disk, nil
 }

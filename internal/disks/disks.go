@@ -13,18 +13,52 @@ import (
 
 // LostWith reports whether a path is in memory, or shares a disk with one of the other paths. Of those, it ignores any that do not exist.
 func LostWith(path string, others ...string) (bool, error) {
-	own, err := under(path)
+	own, err := Of(path)
 	if err != nil {
 		return false, err
 	}
+	return own.LostWith(All(others...)...), nil
+}
 
-	for _, other := range others {
-		theirs, _ := under(other)
-		if slices.ContainsFunc(own, func(disk string) bool { return slices.Contains(theirs, disk) }) {
-			return true, nil
+// FileSystem identifies a file system, also to another process of the machine. The zero value is none.
+type FileSystem struct {
+	Device uint64 `json:"device"` // st_dev of stat(2)
+	Type   int64  `json:"type"`   // f_type of statfs(2)
+}
+
+// Of returns the file system that holds a path.
+func Of(path string) (FileSystem, error) {
+	var file unix.Stat_t
+	if err := unix.Stat(path, &file); err != nil {
+		return FileSystem{}, &fs.PathError{Op: "stat", Path: path, Err: err}
+	}
+	var system unix.Statfs_t
+	if err := unix.Statfs(path, &system); err != nil {
+		return FileSystem{}, &fs.PathError{Op: "statfs", Path: path, Err: err}
+	}
+	return FileSystem{Device: file.Dev, Type: system.Type}, nil
+}
+
+// All returns the file systems of those paths that exist.
+func All(paths ...string) (all []FileSystem) {
+	for _, path := range paths {
+		if system, err := Of(path); err == nil {
+			all = append(all, system)
 		}
 	}
-	return slices.Contains(own, memory), nil
+	return all
+}
+
+// LostWith reports whether the file system is in memory, or shares a disk with one of the others.
+func (f FileSystem) LostWith(others ...FileSystem) bool {
+	own := f.disks()
+	for _, other := range others {
+		theirs := other.disks()
+		if slices.ContainsFunc(own, func(disk string) bool { return slices.Contains(theirs, disk) }) {
+			return true
+		}
+	}
+	return slices.Contains(own, memory)
 }
 
 const memory = "memory"
@@ -32,25 +66,16 @@ const memory = "memory"
 // zfsMagic is ZFS_SUPER_MAGIC in include/sys/fs/zfs.h of OpenZFS.
 const zfsMagic = 0x2fc12fc1
 
-// under names the disks that hold a path. A network file system is a disk of its own.
-func under(path string) ([]string, error) {
-	var file unix.Stat_t
-	if err := unix.Stat(path, &file); err != nil {
-		return nil, &fs.PathError{Op: "stat", Path: path, Err: err}
-	}
-	var system unix.Statfs_t
-	if err := unix.Statfs(path, &system); err != nil {
-		return nil, &fs.PathError{Op: "statfs", Path: path, Err: err}
-	}
-
-	switch system.Type {
+// disks names the disks that hold the file system. A network file system is a disk of its own.
+func (f FileSystem) disks() []string {
+	switch f.Type {
 	case unix.TMPFS_MAGIC, unix.RAMFS_MAGIC:
-		return []string{memory}, nil
+		return []string{memory}
 	case unix.BTRFS_SUPER_MAGIC, zfsMagic:
 		// Each subvolume or dataset has a device number of its own, which says nothing about its disks. So all count as one.
-		return []string{fmt.Sprint("file systems of type ", system.Type)}, nil
+		return []string{fmt.Sprint("file systems of type ", f.Type)}
 	}
-	return below(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(file.Dev), unix.Minor(file.Dev))), nil
+	return below(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(f.Device), unix.Minor(f.Device)))
 }
 
 // below follows a block device through partitions, logical volumes, encryption and RAID. In sysfs, a partition is a folder of its disk,

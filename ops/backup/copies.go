@@ -31,9 +31,10 @@ type Copies struct {
 // CopyState describes the copies that one site has for one recipient, as far as this process knows.
 type CopyState struct {
 	Recipient, Site string
-	Made            time.Time // of the newest manifest that was read back; zero: none yet
-	Err             error     // of the last attempt
-	Failures        int       // attempts in a row
+	Made            time.Time       // of the newest manifest that was read back; zero: none yet
+	Keys            map[string]bool // the names of the keys in that manifest
+	Err             error           // of the last attempt
+	Failures        int             // attempts in a row
 
 	hash [32]byte
 }
@@ -83,6 +84,10 @@ func (c *Copies) send(ctx context.Context, features feature.List, dir string, re
 
 			if st.Err == nil {
 				st.Made, st.hash, st.Failures = m.Made, m.Hash, 0
+				st.Keys = map[string]bool{}
+				for _, k := range m.WrappedKeys {
+					st.Keys[k.Name] = true
+				}
 			} else {
 				st.Failures++
 				errs = append(errs, fmt.Errorf("copy for %s at %s: %w", r.Name, name, st.Err))

@@ -31,6 +31,7 @@ type dailyJob struct {
 	features feature.List
 	keys     backupKeys
 	manifest func(ctx context.Context, name string) (hsmapi.BackupManifest, error)
+	verify   func(ctx context.Context, name string) ([]hsmstore.BackupCheck, error)
 	copies   *Copies // may be nil
 	log      *slog.Logger
 
@@ -46,7 +47,6 @@ type dailyJob struct {
 type backupKeys interface {
 	Recipients(ctx context.Context) ([]hsmstore.RecipientRecord, error)
 	MissingBackups(ctx context.Context, name string) ([]string, error)
-	VerifyBackup(ctx context.Context, name string) ([]hsmstore.BackupCheck, error)
 }
 
 // run does what is due.
@@ -134,7 +134,7 @@ func (j *dailyJob) verifyKeys(ctx context.Context, name string) error {
 		return fmt.Errorf("keys %s have no backup there; ask the officers: chancery hsm backup %s", strings.Join(missing, ", "), name)
 	}
 
-	checks, err := j.keys.VerifyBackup(ctx, name)
+	checks, err := j.verify(ctx, name)
 	if errors.Is(err, hsmstore.ErrTokenUnavailable) {
 		j.log.Info("the backup HSM is not connected, so its keys are not verified today", "recipient", name)
 		return nil
@@ -165,7 +165,8 @@ func (s *Service) RunDaily(
 		dir:      dir,
 		features: s.Features,
 		keys:     s.HSM.Backups,
-		manifest: s.Manifest,
+		manifest: s.manifest,
+		verify:   s.Verify,
 		copies:   copies,
 		log:      log,
 		proved:   map[string]time.Time{},

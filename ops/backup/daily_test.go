@@ -34,7 +34,7 @@ func (f *backupFaults) VerifyBackup(context.Context, string) ([]hsmstore.BackupC
 func newBackupJob(t *testing.T, f *backupFaults) *dailyJob {
 	made := 0
 	return &dailyJob{
-		dir: t.TempDir(), keys: f, log: slog.New(slog.DiscardHandler), proved: map[string]time.Time{},
+		dir: t.TempDir(), keys: f, verify: f.VerifyBackup, log: slog.New(slog.DiscardHandler), proved: map[string]time.Time{},
 		canBackUp: func() bool { return true },
 		manifest: func(context.Context, string) (hsmapi.BackupManifest, error) {
 			made++

@@ -34,6 +34,7 @@ type Service struct {
 	Checkpoints *audit.Checkpointer
 	Keyless     lostissuer.Issuers
 	Rows        Rows
+	Settings    Settings
 
 	// All features of the program, whether they are on or not, and what reads their rows.
 	Features feature.List
@@ -55,6 +56,11 @@ func (s *Service) Recipients(ctx context.Context) ([]hsmapi.BackupRecipient, err
 		return nil, err
 	}
 
+	known, err := ReadEvidence(ctx, s.Settings)
+	if err != nil {
+		return nil, err
+	}
+
 	out := []hsmapi.BackupRecipient{}
 	for _, r := range all {
 		out = append(out, hsmapi.BackupRecipient{
@@ -65,6 +71,7 @@ func (s *Service) Recipients(ctx context.Context) ([]hsmapi.BackupRecipient, err
 			Keys:    r.Keys,
 			Missing: append([]string{}, r.Missing...),
 			LeftOut: s.HSM.Backups.LeftOut(),
+			Failure: known.Failures[r.Name],
 		})
 	}
 
@@ -86,7 +93,7 @@ func (s *Service) SaveAll(ctx context.Context, dir string) (paths []string, err 
 			return paths, fmt.Errorf("hsm.backup_dir: %w", err)
 		}
 
-		m, err := s.Manifest(ctx, r.Name)
+		m, err := s.manifest(ctx, r.Name)
 		if err != nil {
 			return paths, fmt.Errorf("recipient %s: %w", r.Name, err)
 		}
@@ -101,11 +108,6 @@ func (s *Service) SaveAll(ctx context.Context, dir string) (paths []string, err 
 	return paths, nil
 }
 
-// Verify has a recipient unwrap each of its keys and sign a challenge with it.
-func (s *Service) Verify(ctx context.Context, name string) ([]hsmstore.BackupCheck, error) {
-	return s.HSM.Backups.VerifyBackup(ctx, name)
-}
-
 // Storage reads the rows of the CA that a manifest carries.
 type Storage interface {
 	Issuers(ctx context.Context) ([]ca.IssuerRecord, error)
@@ -117,8 +119,23 @@ type Storage interface {
 	ListedRevocations(ctx context.Context, size uint64, at time.Time, fn func(integrity.RevocationRow) error) error
 }
 
-// Manifest writes a manifest's hash into the audit log and returns the manifest with its proof.
-func (s *Service) Manifest(ctx context.Context, name string) (out hsmapi.BackupManifest, err error) {
+// Manifest makes a manifest for a user to take away, and remembers that.
+func (s *Service) Manifest(ctx context.Context, name string) (hsmapi.BackupManifest, error) {
+	size := s.Ledger.Head().Size
+	m, err := s.manifest(ctx, name)
+	if err != nil {
+		return m, err
+	}
+
+	err = s.Ledger.Write(ctx, numberedRow(kindDownload, name, size, m.Name))
+	if err != nil && !errors.Is(err, audit.ErrExists) {
+		return m, fmt.Errorf("recording the download of the manifest: %w", err)
+	}
+	return m, nil
+}
+
+// manifest writes a manifest's hash into the audit log and returns the manifest with its proof.
+func (s *Service) manifest(ctx context.Context, name string) (out hsmapi.BackupManifest, err error) {
 	// The CRLs should list every revocation so far. But an issuer whose key is disabled, or lacks its witnesses, must not stop a backup.
 	err = s.Publisher.FreshCRLs(ctx)
 	staleCRLs := errors.Is(err, hsmstore.ErrNoKey) || errors.Is(err, hsmstore.ErrUnwitnessed)

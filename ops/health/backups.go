@@ -104,9 +104,25 @@ func (p *Parts) readRecipients(ctx context.Context, s *Stored) error {
 		return err
 	}
 
+	known, err := backup.ReadEvidence(ctx, p.Settings)
+	if err != nil {
+		return err
+	}
+
 	for _, r := range all {
 		if !r.Removed {
-			s.Recipients = append(s.Recipients, Recipient{RecipientStatus: r, Daily: p.BackupDir != ""})
+			s.Recipients = append(s.Recipients, Recipient{
+				RecipientStatus: r, Daily: p.BackupDir != "", SameDisk: p.OnOwnDisk(ctx, r.Name),
+				Failure: known.Failures[r.Name], Downloaded: known.Downloads[r.Name],
+			})
+		}
+	}
+
+	s.ManifestsElsewhere = p.ManifestsElsewhere()
+	s.VendorBackups = map[string]bool{}
+	for _, k := range p.HSM.Keys() {
+		if known.VendorBackups[k.ID] {
+			s.VendorBackups[k.Name] = true
 		}
 	}
 
@@ -134,17 +150,7 @@ func (p *Parts) readRecipients(ctx context.Context, s *Stored) error {
 }
 
 // backedUp returns [healthcheck.Setup.BackedUp].
-func (s *Stored) backedUp() func(key string, entry uint64) bool {
-	missing := map[[2]string]bool{}
-	for _, r := range s.Recipients {
-		for _, name := range r.Missing {
-			missing[[2]string{r.Name, name}] = true
-		}
-	}
-
-	return func(key string, entry uint64) bool {
-		return s.LeftOut[key] == "" && slices.ContainsFunc(s.Recipients, func(r Recipient) bool {
-			return r.Searching || entry < r.Manifest.Index && !missing[[2]string{r.Name, key}]
-		})
-	}
+func (p *Parts) backedUp(s *Stored) func(key string) bool {
+	f := &Facts{Now: time.Now(), Stored: *s, Copies: p.Copies.States(), Sets: p.Sets.States(), WantsSets: p.WantsSets, Dev: p.Dev}
+	return func(key string) bool { return f.BackupOf(key) == KeyRestorable }
 }

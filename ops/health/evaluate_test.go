@@ -71,7 +71,21 @@ type facts struct {
 	Encryption kms.HealthFacts
 }
 
-func (f *facts) report() *health.Report { return health.Evaluate(&f.Facts) }
+func (f *facts) report() *health.Report { return health.Evaluate(f.wrapped()) }
+
+// wrapped gives each backup HSM the keys that it does not lack.
+func (f *facts) wrapped() *health.Facts {
+	for i := range f.Recipients {
+		r := &f.Recipients[i]
+		r.Has = map[string]uint64{}
+		for _, k := range f.Keys {
+			if !slices.Contains(r.Missing, k.Name) && f.LeftOut[k.Name] == "" {
+				r.Has[k.Name] = r.Wrapped.Index
+			}
+		}
+	}
+	return &f.Facts
+}
 
 // sound is a CA of some age in which nothing but time has passed.
 func sound(age time.Duration) *facts {
@@ -106,6 +120,7 @@ func sound(age time.Duration) *facts {
 	f.LeftOut = map[string]string{}
 	f.Recipients = []health.Recipient{{Manifest: health.Entry{Index: 9, At: now}, Wrapped: health.Entry{Index: 8}}}
 	f.Recipients[0].Name, f.Recipients[0].Keys = "far", len(f.Keys)
+	f.wrapped()
 	return f
 }
 
@@ -289,6 +304,9 @@ func TestJudge(t *testing.T) {
 		{"data object newer than the manifest", func(f *facts) { f.Recipients[0].DataObject.Index = 10 }, "backup-manifest far"},
 		{"key newer than the manifest", func(f *facts) { f.Recipients[0].Wrapped.Index = 10 }, "backup-manifest far"},
 		{"verification failed", func(f *facts) { f.Recipients[0].Failure = "no token" }, "backup-unverified far"},
+		{"backup HSM on the CA's disk", func(f *facts) { f.Recipients[0].SameDisk = true }, "backup-hsm-same-disk far"},
+		{"key that cannot be wrapped", func(f *facts) { f.LeftOut["release"] = "adopted" }, "vendor-backup-unconfirmed keys"},
+		{"first set not written yet", func(f *facts) { f.WantsSets, f.Sets = true, []sets.State{{Name: "osaka"}} }, "backup-pending backup"},
 		{"manifest a month old", func(f *facts) { f.Recipients[0].Manifest.At = f.Now.Add(-31 * day) }, "backup-old far"},
 		{"daily manifest missing", func(f *facts) { f.Recipients[0].Daily, f.Uptime = true, time.Hour }, "backup-old far"},
 		{"daily manifest fails", func(f *facts) {

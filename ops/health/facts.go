@@ -52,6 +52,7 @@ type Live struct {
 	Copies          []backup.CopyState
 	Sets            []sets.State
 	WantsSets       bool // nothing else backs the database up
+	Dev             bool
 	Losses          Losses
 	Uploads         map[string]error // why this node's uploads of CRLs fail, by the keys of their jobs
 	Archive         archiver.State
@@ -101,6 +102,7 @@ type Stored struct {
 	QuotasFree      time.Time              // the end of the hour for which they were read
 	Recipients      []Recipient            // recipients that are not removed
 	LeftOut         map[string]string      // keys that no backup can hold, and why
+	VendorBackups   map[string]bool        // the keys whose backup by the vendor was confirmed
 	FirstBackup     bool                   // a development server is making its first backup
 	ServiceAccounts []admin.ServiceAccount // all credentials that are not revoked
 	Begun           time.Time              // the date of entry 0; an account that is older came from a backup
@@ -115,6 +117,7 @@ type Stored struct {
 	Users           quorum.UserList
 
 	HasClassicRecoveryKey bool // see [sets.Keys.HasClassic]
+	ManifestsElsewhere    bool // hsm.backup_dir is not on the CA's disk
 
 	Evaluators []func(*healthcheck.Present) healthcheck.Verdict // the evaluators of the features, each with the facts that it has collected
 	Use        Use                                              // empty in development
@@ -135,6 +138,9 @@ type Issuer struct {
 // Recipient is a backup HSM.
 type Recipient struct {
 	hsmstore.RecipientStatus
+	Failure    string    // why its last verification failed; "": it did not
+	SameDisk   bool      // it is a software token on the CA's own disk, and nobody has stated that it is copied elsewhere
+	Downloaded uint64    // see [backup.Evidence].Downloads
 	Manifest   Entry     // its newest manifest
 	Wrapped    Entry     // the last key that it got
 	DataObject Entry     // the last data object of PKCS #11, which nothing but a manifest brings back

@@ -82,6 +82,10 @@ type Parts struct {
 	UnwrittenBackup *atomic.Pointer[error] // see [backup.Service.RunDaily]
 	FirstBackup     *atomic.Bool           // set while a development server makes its first backup; nil in production
 
+	Settings           backup.Settings
+	OnOwnDisk          func(ctx context.Context, recipient string) bool // see [Recipient].SameDisk
+	ManifestsElsewhere func() bool                                      // see [Stored].ManifestsElsewhere
+
 	backups backupEntries
 }
 
@@ -119,6 +123,7 @@ func (p *Parts) Live(all bool) Live {
 	l.Copies = p.Copies.States()
 	l.Sets = p.Sets.States()
 	l.WantsSets = p.WantsSets
+	l.Dev = p.Dev
 	l.Losses = readLosses(p.LossesFile)
 	l.Uploads = p.Uploads.Failures()
 
@@ -268,7 +273,7 @@ func (p *Parts) readSetup(ctx context.Context, s *Stored) error {
 
 	setup := &healthcheck.Setup{
 		Policies: set, Registry: p.Authority.Registry, Profiles: map[string]*certprofile.Profile{},
-		Keys: p.HSM.Keys(), BackedUp: s.backedUp(),
+		Keys: p.HSM.Keys(), BackedUp: p.backedUp(s),
 	}
 	for _, profile := range profiles {
 		setup.Profiles[profile.Name] = profile
@@ -319,6 +324,9 @@ func (p *Parts) readFeatures(ctx context.Context, s *Stored, setup *healthcheck.
 		s.Routes = append(s.Routes, facts.Routes...)
 		quotas = append(quotas, facts.Quotas...)
 		certified = append(certified, facts.Certified...)
+		for _, key := range facts.VendorBackups {
+			s.VendorBackups[key] = true
+		}
 		if facts.Evaluator != nil {
 			s.Evaluators = append(s.Evaluators, facts.Evaluator)
 		}

@@ -87,6 +87,7 @@ func (r *Report) Shown() (out []healthcheck.Finding) {
 // Status returns the report as the API has it.
 func (r *Report) Status() api.Status {
 	out := api.Status{State: r.Worst().String(), Node: r.Node, At: r.At.UTC().Truncate(time.Second), Notes: r.Notes}
+	out.Restorable = r.Facts.Readiness().Ready()
 	out.Findings = r.apiFindings()
 	out.Ends = []api.End{}
 

@@ -1,12 +1,9 @@
 package health
 
 import (
-	"slices"
 	"time"
 
-	"chancery/audit"
 	"chancery/feature/healthcheck"
-	"chancery/hsmstore"
 	"chancery/internal/event"
 	"chancery/internal/phrase"
 	"chancery/ops/backup"
@@ -31,11 +28,27 @@ var (
 		Name: "backup-manifest", Job: healthcheck.Restore, Event: event.BackupIncomplete, NotificationSubject: "manifest of {subject}",
 	}
 
-	// BackupFails reports that the last test of the backed-up keys on this server failed. A backup HSM that is not connected does not
-	// count as a failure. See docs/operating/backup.md.
+	// BackupFails reports that the last test of the backed-up keys failed, until a test passes. A backup HSM that is not connected does
+	// not count as a failure. See docs/operating/backup.md.
 	BackupFails = &healthcheck.Kind{
 		Name: "backup-unverified", Job: healthcheck.Restore, Event: event.BackupIncomplete, NotificationSubject: "{subject} at {node}",
 	}
+
+	// BackupHSMOnSameDisk reports that a backup HSM is a SoftHSM token on the CA's own disk, so it would be lost together with the CA. See
+	// docs/operating/backup.md.
+	BackupHSMOnSameDisk = &healthcheck.Kind{
+		Name: "backup-hsm-same-disk", Job: healthcheck.Restore, Event: event.BackupIncomplete, NotificationSubject: "disk of {subject}",
+	}
+
+	// NoVendorBackup reports keys that no backup HSM can hold, until somebody confirms that the HSM vendor's backup has them. See
+	// docs/operating/backup.md.
+	NoVendorBackup = &healthcheck.Kind{
+		Name: "vendor-backup-unconfirmed", Job: healthcheck.Restore, Event: event.BackupIncomplete, NotificationSubject: "vendor's backup",
+	}
+
+	// NotRestorable reports that no complete backup is known yet, for example while the first one is being written. See
+	// docs/operating/backup.md.
+	NotRestorable = &healthcheck.Kind{Name: "backup-pending", Job: healthcheck.Restore}
 
 	// BackupOld reports that the latest backup manifest is 30 days old, or is a day old and lacks revocations. The check also reports a
 	// daily manifest that failed or is two days old. See docs/operating/backup.md.
@@ -44,45 +57,6 @@ var (
 	// BackupNotSent reports that copying backup manifests to another site has been failing for an hour. See docs/operating/backup.md.
 	BackupNotSent = &healthcheck.Kind{Name: "backup-copy", Job: healthcheck.Restore, Event: event.BackupOld}
 )
-
-// Unsaved returns the keys that should be in a backup and that no backup HSM has.
-func (f *Facts) Unsaved() (names []string) {
-	lacking := map[string]int{}
-	for _, r := range f.Recipients {
-		for _, name := range r.Missing {
-			lacking[name]++
-		}
-	}
-
-	for _, k := range f.Keys {
-		if live(k) && f.LeftOut[k.Name] == "" && lacking[k.Name] == len(f.Recipients) {
-			names = append(names, k.Name)
-		}
-	}
-
-	return names
-}
-
-// Unsavable returns the keys of users that no backup HSM can hold.
-func (f *Facts) Unsavable() (names []string) {
-	for _, k := range f.Keys {
-		if live(k) && f.LeftOut[k.Name] != "" {
-			names = append(names, k.Name)
-		}
-	}
-	return names
-}
-
-// live reports whether a restore should bring a key back.
-func live(k hsmstore.KeyInfo) bool {
-	own := k.Purpose == audit.PurposeProbe || k.Purpose == audit.PurposeCheckpoint
-	return !own && len(k.Members) > 0 && k.State != hsmstore.KeyDestroyed && k.State != hsmstore.KeyUnproved
-}
-
-// Restorable reports whether the token and its newest manifest would bring back every key that a backup can hold.
-func (r Recipient) Restorable() bool {
-	return r.Keys > 0 && len(r.Missing) == 0 && r.Manifest.Index > r.Wrapped.Index && r.Failure == ""
-}
 
 func (e *evaluation) backupRemedy() phrase.Phrase {
 	if len(e.Recipients) == 0 {
@@ -100,15 +74,29 @@ func (e backupChecks) restore() {
 		return
 	}
 
-	if unsaved := e.Unsaved(); len(e.Recipients) == 0 && len(unsaved) > 0 {
+	if unsaved := e.KeysIn(KeyNotWrapped); len(e.Recipients) == 0 && len(unsaved) > 0 {
 		e.add(healthcheck.Finding{
 			Kind: NoBackup, Severity: healthcheck.Warning, Subject: "backup", Remedy: e.backupRemedy(),
 			Text: phrase.Of("There is no backup, so these keys would be lost with the HSMs: %s", someOf(unsaved)),
 		})
 	}
 
+	ready := e.Readiness()
 	for _, r := range e.Recipients {
 		e.recipient(r)
+		if ready.From == nil { // a spare token beside a real backup does no harm
+			e.location(r)
+		}
+	}
+
+	if keys := e.KeysIn(KeyUnwrappable); len(keys) > 0 && !e.Dev {
+		e.add(healthcheck.Finding{
+			Kind: NoVendorBackup, Severity: healthcheck.Warning, Subject: "keys",
+			Text: phrase.Of("No backup HSM can hold these keys, and nobody has confirmed their vendor's backup (%d): %s",
+				len(keys), someOf(keys)),
+			Remedy: phrase.Of("Back them up with the HSM vendor's tools, then confirm each key: %s",
+				"chancery key confirm-backup "+keys[0]+" --reason TEXT"),
+		})
 	}
 
 	for _, c := range e.Copies {
@@ -121,20 +109,56 @@ func (e backupChecks) restore() {
 		}
 	}
 
-	e.summarize(healthcheck.Restore, "the keys could not all be restored today")
-	if len(e.Recipients) == 0 && len(e.Unsaved()) == 0 {
-		e.summarize(healthcheck.Restore, "no key needs a backup HSM")
+	e.summarizeKeys(ready)
+	e.databaseBackups()
+
+	// Whatever the other checks have found, the area is never in order unless a restore would work.
+	if !ready.Ready() && !e.Dev && e.report.State(healthcheck.Restore) == healthcheck.OK {
+		e.add(healthcheck.Finding{
+			Kind: NotRestorable, Severity: healthcheck.Warning, Subject: "backup",
+			Text:   phrase.Of("No complete backup is known yet"),
+			Remedy: phrase.Of("Wait a minute, or write a backup now: %s", "chancery backup"),
+		})
 	}
-	if at := slices.IndexFunc(e.Recipients, Recipient.Restorable); at >= 0 {
-		r := e.Recipients[at]
+}
+
+func (e backupChecks) summarizeKeys(ready Readiness) {
+	switch r := ready.From; {
+	case !ready.Keys:
+		e.summarize(healthcheck.Restore, "the keys could not all be restored today")
+	case r == nil:
+		e.summarize(healthcheck.Restore, "no key needs a backup HSM")
+	default:
 		e.summarize(healthcheck.Restore, "keys that could be restored from %s: %d, as of %s", r.Name, r.Keys,
 			healthcheck.Date(r.Manifest.At))
 	}
-	if left := e.Unsavable(); len(left) > 0 {
-		e.summarize(healthcheck.Restore, "%s; these need their vendor's backup: %s", e.report.Summary[healthcheck.Restore], someOf(left))
-	}
 
-	e.databaseBackups()
+	if keys := e.KeysIn(KeyWithVendor); len(keys) > 0 {
+		e.summarize(healthcheck.Restore, "%s; in their vendor's backup: %s", e.report.Summary[healthcheck.Restore], someOf(keys))
+	}
+	if e.Dev && !ready.Database {
+		e.summarize(healthcheck.Restore, "%s; development mode backs up no database", e.report.Summary[healthcheck.Restore])
+	}
+}
+
+// location reports a backup that would be lost together with the machine.
+func (e backupChecks) location(r Recipient) {
+	switch {
+	case r.SameDisk:
+		e.add(healthcheck.Finding{
+			Kind: BackupHSMOnSameDisk, Severity: healthcheck.Warning, Subject: r.Name,
+			Text: phrase.Of("The backup HSM %s is a software token on the CA's own disk, so both would be lost together", r.Name),
+			Remedy: phrase.Of("Move its token folder to another disk and restart. If you copy that folder to another site after each " +
+				"new key, set copied_elsewhere: true on its entry of hsm.backups"),
+		})
+	case e.BackupsOn(&r) == KeyManifestLocal && len(e.Sets) == 0: // otherwise the finding about the destination has the remedy
+		e.add(healthcheck.Finding{
+			Kind: NoManifest, Severity: healthcheck.Warning, Subject: r.Name,
+			Text: phrase.Of("The newest manifest for %s is only on the CA's own disk", r.Name),
+			Remedy: phrase.Of("Set backup.to or hsm.backup_copies, or run this on another machine: %s",
+				"chancery hsm backup "+r.Name+" --out DIR"),
+		})
+	}
 }
 
 func (e backupChecks) recipient(r Recipient) {
@@ -169,7 +193,8 @@ func (e backupChecks) recipient(r Recipient) {
 
 	if r.Failure != "" {
 		warn(BackupFails, phrase.Of("The last verification of the backup %s failed: %s",
-			r.Name, r.Failure), verify)
+			r.Name, r.Failure),
+			phrase.Of("If it has lost its keys, designate a new backup HSM and remove this one. Otherwise fix the cause, then: %s", verify))
 	}
 
 	remedy := phrase.Of("The server's log has the cause; to test the backup HSM: %s", verify)

@@ -155,7 +155,9 @@ func (c *exposedCA) copyFiles() {
 
 // publicSettings begin the names of the settings that a dump may show. The key of SCEP is encrypted under a key in the HSM, and
 // the first signing limits are in every auditor's evidence.
-var publicSettings = []string{"admin-token", "ceilings-offered", "first-ceilings ", "genesis", "hsm-model ", "public-url-", "scep-key/"}
+var publicSettings = []string{
+	"admin-token", "ceilings-offered", "first-ceilings ", "genesis", "hsm-model ", "key-backup/", "public-url-", "scep-key/",
+}
 
 func (c *exposedCA) expectNoSecretInDumps() {
 	c.noteServerSecrets()

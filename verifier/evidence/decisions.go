@@ -150,6 +150,8 @@ func ceremonyOf(l *leaf.Leaf) string {
 		return "key backed up"
 	case hasState:
 		return "backup token changed"
+	case l.Get(leaf.TagKeyName) != nil:
+		return "vendor's backup confirmed"
 	}
 	return "backup manifest written"
 }

@@ -31,6 +31,7 @@ func (s *BackupHandlers) Routes(web.Site) []web.Route {
 		web.Query(hsmapi.ShowBackupCandidate, s.backupCandidate),
 		web.Action(hsmapi.CreateManifest, s.makeManifest),
 		web.Action(hsmapi.VerifyBackup, s.verifyBackup),
+		web.Command(hsmapi.ConfirmVendorBackup, s.confirmVendorBackup),
 	}
 }
 
@@ -42,6 +43,8 @@ type Backups interface {
 	Manifest(ctx context.Context, name string) (hsmapi.BackupManifest, error)
 	// Verify verifies every key on a recipient's token.
 	Verify(ctx context.Context, name string) ([]hsmstore.BackupCheck, error)
+	// ConfirmVendorBackup records that the vendor's backup has a key.
+	ConfirmVendorBackup(ctx context.Context, key, reason string) error
 }
 
 func (s *BackupHandlers) listBackups(ctx context.Context, _ web.Context) (hsmapi.BackupRecipients, error) {
@@ -78,6 +81,10 @@ func (s *BackupHandlers) verifyBackup(ctx context.Context, c web.Context, _ api.
 	}
 
 	return hsmapi.BackupChecks{Keys: checks}, nil
+}
+
+func (s *BackupHandlers) confirmVendorBackup(ctx context.Context, c web.Context, body api.ReasonRequest) error {
+	return problem.ForHSM(s.Backups.ConfirmVendorBackup(ctx, c.Param("name"), web.ReasonOf(c, body.Reason)))
 }
 
 func (s *BackupHandlers) writeSets(ctx context.Context, _ web.Context, body hsmapi.WriteBackup) (hsmapi.BackupSets, error) {

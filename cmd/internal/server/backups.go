@@ -18,6 +18,7 @@ func (s *openCA) backups() *backup.Service {
 	return &backup.Service{
 		HSM: s.hsm, Authority: s.authority, Publisher: s.crls, Ledger: s.ledger, Checkpoints: s.checkpoint, Keyless: s.keyless,
 		Rows:     backup.Rows{Storage: s.db.CA(), Entries: s.db, Users: s.db.Users(), Access: access},
+		Settings: s.db,
 		Features: features.All(),
 		Stored:   storedFeatures(s.db, s.otherKinds),
 	}

@@ -271,6 +271,7 @@ type Created struct {
 	Keys   []hsmstore.KeyInfo // of its issuers
 
 	Recipients []hsmstore.RecipientStatus
+	SameDisk   []string // the recipients that are software tokens on the CA's own disk
 	Backups    []string // where its first backup was written
 }
 

@@ -124,6 +124,12 @@ func (s *openCA) firstBackup(ctx context.Context, made *Created) (err error) {
 		return err
 	}
 
+	for _, r := range made.Recipients {
+		if s.backupHSMOnOwnDisk(ctx, r.Name) {
+			made.SameDisk = append(made.SameDisk, r.Name)
+		}
+	}
+
 	// A set includes the manifests, so they are written alone only where there are no sets.
 	if dir := s.cfg.HSM.BackupDir; dir != "" && len(s.cfg.Backup.To) == 0 {
 		made.Backups, err = s.backups().SaveAll(ctx, dir)

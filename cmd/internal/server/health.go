@@ -32,7 +32,8 @@ func (s *servingCA) newHealth() healthViews {
 		Sets: s.sets, WantsSets: !s.dev && !s.cfg.Backup.External, FirstBackup: s.shortcuts.firstBackup(),
 		HTTPS: s.own.state, Needs: s.successors.Needs, Clock: s.clock.doubts, Archive: s.archiver.State, Protection: s.protectionFacts,
 		Witnesses: s.witnesses.States, Unfinished: s.planner.Unfinished, LossesFile: s.cfg.LossesFile(), Exposure: s.exposure,
-		Standby: s.db.MissingStandby,
+		Standby:  s.db.MissingStandby,
+		Settings: s.db, OnOwnDisk: s.backupHSMOnOwnDisk, ManifestsElsewhere: func() bool { return manifestsElsewhere(s.cfg) },
 		LoadSettings: func() error {
 			_, err := s.reload()
 			return err

@@ -39,6 +39,7 @@ var (
 	manifestTime = describe("chancery_backup_manifest_timestamp_seconds",
 		"When the latest manifest for a backup HSM (recipient) was written; 0 if there is none.",
 		"recipient")
+	restorable = describe("chancery_restorable", "1 while the keys and the database could be restored after the loss of the machine.")
 
 	jobCount = describe("chancery_jobs",
 		"Notifications and CRL uploads of all nodes that are waiting, running or have failed permanently.",
@@ -52,7 +53,7 @@ var (
 // Describe implements prometheus.Collector.
 func (healthMetrics) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
-		healthState, healthFindings, endTime, databaseUp, diskFree, manifestTime, jobCount, unexpired, expiring,
+		healthState, healthFindings, endTime, databaseUp, diskFree, manifestTime, restorable, jobCount, unexpired, expiring,
 	} {
 		ch <- d
 	}
@@ -120,6 +121,12 @@ func collectReport(g gauges, r *health.Report) {
 		if d.Size > 0 {
 			g.set(diskFree, float64(d.Free), d.Use)
 		}
+	}
+
+	if r.Facts.Readiness().Ready() {
+		g.set(restorable, 1)
+	} else {
+		g.set(restorable, 0)
 	}
 
 	for _, token := range r.Facts.Recipients {

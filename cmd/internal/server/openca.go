@@ -43,6 +43,7 @@ type openCA struct {
 	sets       *sets.Keeper
 	clock      *clockWatch
 	outbound   *outbound
+	softTokens softTokens
 
 	policies    *policy.Book
 	authority   *ca.Authority

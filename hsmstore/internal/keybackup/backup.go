@@ -160,6 +160,8 @@ type Key struct {
 	Way  int                // index into protocol.Ways
 	KEK  protocol.BackupKEK // the key-encryption key on the recipient's token that unwraps Blob
 	Blob []byte
+
+	Wrapped uint64 `json:"-"` // the entry of the backup; 0 in a manifest
 }
 
 // BackupKeys returns the live keys that a recipient has, by age, as a manifest lists them.
@@ -176,7 +178,7 @@ func (s *Service) BackupKeys(ctx context.Context, name string) (out []Key, err e
 	has := blobsByKey(blobs)
 	for _, k := range s.toBackUp() {
 		if b, ok := has[k.ID]; ok {
-			out = append(out, Key{KeyRecord: k, Way: b.Way, KEK: b.KEK, Blob: b.Blob})
+			out = append(out, Key{KeyRecord: k, Way: b.Way, KEK: b.KEK, Blob: b.Blob, Wrapped: b.Leaf})
 		}
 	}
 
@@ -186,9 +188,9 @@ func (s *Service) BackupKeys(ctx context.Context, name string) (out []Key, err e
 // RecipientStatus is a recipient with the state of its backups.
 type RecipientStatus struct {
 	record.RecipientRecord
-	Keys    int      // the number of keys that the recipient has
-	Missing []string // keys that the recipient should have and lacks
-	Failure string   // why its last verification on this node failed; "": it did not
+	Keys    int               // the number of keys that the recipient has
+	Has     map[string]uint64 // the entry in which each of them was wrapped, by name
+	Missing []string          // keys that the recipient should have and lacks
 }
 
 // RecipientStatuses lists all recipients; for a removed one, only its identity.
@@ -211,8 +213,9 @@ func (s *Service) RecipientStatuses(ctx context.Context) ([]RecipientStatus, err
 			}
 
 			one.Keys = len(keys)
-			if why, failed := s.failures.Load(r.Leaf); failed {
-				one.Failure = why.(string)
+			one.Has = map[string]uint64{}
+			for _, k := range keys {
+				one.Has[k.Name] = k.Wrapped
 			}
 		}
 

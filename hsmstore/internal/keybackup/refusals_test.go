@@ -51,9 +51,6 @@ func TestBackupHSMIsUsedOnlyAsDesignated(t *testing.T) {
 	c.DB.FailWith(audit.ErrUnavailable)
 	expect.ErrorIs(t, "a verification without the audit log", verifyWith(unchanged), audit.ErrUnavailable)
 	c.DB.FailWith(nil)
-	statuses, err := c.Store.Backups.RecipientStatuses(ctx)
-	must(err)
-	expect.Equal(t, "the failure of the backup HSM", statuses[0].Failure, "")
 
 	err = verifyWith(func(m *hsmstore.HSMConfig) { m.TokenSerial = "other" })
 	expect.Error(t, "another serial number", err, "the configuration names other")

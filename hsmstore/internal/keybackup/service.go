@@ -84,7 +84,6 @@ type Config struct {
 type Service struct {
 	cfg       Config
 	verifying sync.Mutex // one verification of a whole backup at a time
-	failures  sync.Map   // why a recipient's last verification failed, by the index of its designation
 	profiles  sync.Map   // the device.Profile of recipients, by serial number; see [Service.ReadyToHold]
 }
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"slices"
 
 	"chancery/audit"
 	"chancery/hsmstore/hsmconfig"
@@ -46,23 +45,9 @@ func (s *Service) VerifyBackup(ctx context.Context, name string) ([]transfer.Bac
 	}
 
 	checks, err := s.verifyKeys(ctx, rec, keys)
-	failed := slices.IndexFunc(checks, func(c transfer.BackupCheck) bool { return !c.OK })
-	switch {
-	case ctx.Err() != nil:
-		// A caller who gave up has learned nothing about the token.
-	case errors.Is(err, audit.ErrUnavailable):
-		// Nor has a caller whose proof could not be recorded.
-	case isUnavailable(err):
-		// Nor has a caller who asked while the token was in its safe.
+	if isUnavailable(err) {
 		return nil, unavailableError{err}
-	case err != nil:
-		s.failures.Store(rec.Leaf, err.Error())
-	case failed >= 0:
-		s.failures.Store(rec.Leaf, checks[failed].Key+": "+checks[failed].Why)
-	default:
-		s.failures.Delete(rec.Leaf)
 	}
-
 	return checks, err
 }
 

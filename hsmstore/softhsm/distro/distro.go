@@ -35,6 +35,28 @@ func Module() (path string, installed bool) { return findModule(os.DirFS("/")) }
 // (softhsm2.conf(5)). The file may be missing or unreadable.
 func Config() string { return findConfig(os.DirFS("/")) }
 
+// TokenFolder returns the folder in which SoftHSM would keep the tokens of this process, or "". It looks for the configuration in the order
+// of softhsm2.conf(5).
+func TokenFolder() string {
+	home := filepath.Join(os.Getenv("HOME"), ".config/softhsm2/softhsm2.conf")
+	for _, file := range []string{os.Getenv("SOFTHSM2_CONF"), home, Config()} {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			continue
+		}
+
+		folder := "/var/lib/softhsm/tokens"
+		for line := range strings.Lines(string(text)) {
+			line, _, _ = strings.Cut(line, "#")
+			if name, value, _ := strings.Cut(line, "="); strings.TrimSpace(name) == "directories.tokendir" {
+				folder = strings.TrimSpace(value)
+			}
+		}
+		return folder
+	}
+	return ""
+}
+
 func findModule(root fs.FS) (path string, installed bool) {
 	for _, path := range modulePaths {
 		if stat(root, path) == nil {

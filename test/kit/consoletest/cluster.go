@@ -245,7 +245,12 @@ func (b fakeBackups) Manifest(_ context.Context, name string) (hsmapi.BackupMani
 	return hsmapi.BackupManifest{Name: "far-1", Manifest: []byte("{}"), Proof: []byte("proof")}, nil
 }
 
-func (b fakeBackups) VerifyBackup(_ context.Context, name string) ([]hsmstore.BackupCheck, error) {
+func (b fakeBackups) ConfirmVendorBackup(_ context.Context, key, _ string) error {
+	b.f.VendorBackups = map[string]bool{key: true}
+	return nil
+}
+
+func (b fakeBackups) Verify(_ context.Context, name string) ([]hsmstore.BackupCheck, error) {
 	if name != "far" {
 		return nil, fmt.Errorf("%w: %s", hsmstore.ErrNoRecipient, name)
 	}

@@ -428,14 +428,16 @@ type Fixture struct {
 	Backend         Backend
 	drawn           atomic.Int64
 
-	Policies     *fakePolicies
-	Signer       *fakeSigning
-	Service      *fakeService
-	Backup       health.Recipient
-	BackupChecks []hsmstore.BackupCheck
-	BackupFault  error                 // of whatever opens a backup token
-	Findings     []healthcheck.Finding // besides what follows from Members and Keys
-	written      []audit.RowChange     // through the catalog
+	Policies      *fakePolicies
+	Signer        *fakeSigning
+	Service       *fakeService
+	Backup        health.Recipient
+	BackupChecks  []hsmstore.BackupCheck
+	LeftOut       map[string]string
+	VendorBackups map[string]bool
+	BackupFault   error                 // of whatever opens a backup token
+	Findings      []healthcheck.Finding // besides what follows from Members and Keys
+	written       []audit.RowChange     // through the catalog
 }
 
 type syncBuffer struct {

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math/big"
 	"slices"
 	"strings"
@@ -296,7 +297,15 @@ func (h fakeHealth) Report(context.Context) *health.Report {
 	}}
 	facts.Routes = []healthcheck.Route{{Profile: "tls-server", Issuer: "issuing", Requests: true}}
 	facts.Recipients = []health.Recipient{h.f.Backup}
+	facts.Recipients[0].Has = map[string]uint64{}
+	for _, k := range facts.Keys {
+		if !slices.Contains(h.f.Backup.Missing, k.Name) && h.f.LeftOut[k.Name] == "" {
+			facts.Recipients[0].Has[k.Name] = 10
+		}
+	}
 	facts.LeftOut = map[string]string{"probe-hsm-a": "it lives and goes with its member"}
+	maps.Copy(facts.LeftOut, h.f.LeftOut)
+	facts.VendorBackups = h.f.VendorBackups
 
 	r := health.Evaluate(facts)
 	r.Findings = append(r.Findings, h.f.Findings...)

@@ -90,7 +90,7 @@ func NewBackupToken(t testing.TB, name string) (yaml string) {
 
 	return fmt.Sprintf(
 		"    - name: %s\n      module: %s\n      token: %s\n      pin: file:%s/pin\n      so_pin: file:%s/so-pin\n"+
-			"      env: {SOFTHSM2_CONF: %s/softhsm2.conf}\n", name, SoftHSMModule, name, dir, dir, dir)
+			"      copied_elsewhere: true\n      env: {SOFTHSM2_CONF: %s/softhsm2.conf}\n", name, SoftHSMModule, name, dir, dir, dir)
 }
 
 // OnDevices is a production CA whose member "one" is a device.

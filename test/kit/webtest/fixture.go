@@ -974,6 +974,8 @@ func (b fakeBackup) Verify(context.Context, string) ([]hsmstore.BackupCheck, err
 	return []hsmstore.BackupCheck{{Key: "issuing", OK: true}}, *b.fail
 }
 
+func (b fakeBackup) ConfirmVendorBackup(context.Context, string, string) error { return *b.fail }
+
 // BlockedKey finds a key that BlockKey was given.
 func (f *FakeCA) BlockedKey(_ context.Context, spki [32]byte, _ crypto.PublicKey) (*ca.BlockedKey, error) {
 	f.Mu.Lock()

@@ -33,6 +33,7 @@ func (h *Handlers) Table() kit.Table {
 			{Path: "/console/backups", Permission: rbac.ReadBackups, PartsPolled: true, Get: h.list},
 			{Path: "/console/backups/{name}/verify", Permission: rbac.ManageBackups, Post: h.verifyBackup},
 			{Path: "/console/backups/{name}/manifest", Permission: rbac.ManageBackups, Post: h.downloadManifest},
+			{Path: "/console/backups/{name}/confirm", Permission: rbac.ManageBackups, Post: h.confirmVendorBackup},
 			{Path: "/console/backups/{name}/ask", Permission: rbac.Propose, Post: h.askBackup, Fields: []string{"reason"}},
 			{Path: "/console/backups/{name}/designate", Permission: rbac.Propose, Post: h.designate},
 			{Path: "/console/backups/{name}/remove", Permission: rbac.Propose, Post: h.askRemoval},

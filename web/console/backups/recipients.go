@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"fmt"
@@ -29,6 +30,7 @@ type recipientRow struct {
 	Proved     kit.Timestamp // the last successful verification of a key
 	Removed    bool
 	Restorable bool
+	Fails      bool      // a new manifest would not help
 	To         urls.Path // makes a manifest
 	Verify     urls.Path
 	Ask        urls.Path // drafts the request to back up the missing keys
@@ -39,11 +41,18 @@ type recipientRow struct {
 // findingRow is something that would go wrong in a restore.
 type findingRow struct{ Text, Remedy kit.Untrusted }
 
+// leftOutRow is a key that no backup HSM has.
+type leftOutRow struct {
+	Name, Why kit.Untrusted
+	Confirmed bool      // the vendor's backup has it
+	Confirm   urls.Path // "": there is nothing to confirm
+}
+
 type backupsData struct {
 	Answer     kit.Badge // to: could we restore today?
 	Findings   []findingRow
 	Recipients []recipientRow
-	LeftOut    []kit.Fact
+	LeftOut    []leftOutRow
 	Candidates []string      // configured, and not designated
 	Unreadable kit.Untrusted // why the configuration cannot be read
 	LedgerID   string
@@ -81,7 +90,7 @@ func (h *Handlers) show(w http.ResponseWriter, r *kit.Request, status int, refus
 		if at := slices.IndexFunc(facts.Recipients, func(o health.Recipient) bool { return o.Name == rec.Name }); at >= 0 {
 			rec = facts.Recipients[at]
 		}
-		row, err := h.recipientRow(ctx, v, rec)
+		row, err := h.recipientRow(ctx, v, rec, facts.BackupsOn(&rec))
 		if err != nil {
 			return err
 		}
@@ -108,12 +117,7 @@ func (h *Handlers) show(w http.ResponseWriter, r *kit.Request, status int, refus
 	}
 	d.LedgerID = hex.EncodeToString(id[:])
 
-	for _, name := range facts.Unsaved() {
-		d.LeftOut = append(d.LeftOut, kit.Fact{Label: kit.Sanitize(name, 64), Text: kit.Untrusted(v.Lang.Text("backups.unsaved"))})
-	}
-	for _, name := range facts.Unsavable() {
-		d.LeftOut = append(d.LeftOut, kit.Fact{Label: kit.Sanitize(name, 64), Text: kit.Untrusted(facts.LeftOut[name])})
-	}
+	d.LeftOut = leftOut(v, facts)
 
 	v.Data = d
 	if r.Partial { // a download of the manifest does not reload the page
@@ -123,20 +127,42 @@ func (h *Handlers) show(w http.ResponseWriter, r *kit.Request, status int, refus
 	return bundle.Show(w, status, "backups", v)
 }
 
-// answer says whether the keys could be restored today.
-func answer(v *kit.View, facts *health.Facts) kit.Badge {
-	at := slices.IndexFunc(facts.Recipients, health.Recipient.Restorable)
-	if at < 0 {
-		return v.Badge("bad", "backups.no")
+func leftOut(v *kit.View, facts *health.Facts) (rows []leftOutRow) {
+	for _, name := range facts.KeysIn(health.KeyNotWrapped, health.KeyUnwrappable, health.KeyWithVendor) {
+		row := leftOutRow{Name: kit.Untrusted(name), Why: kit.Untrusted(cmp.Or(facts.LeftOut[name], v.Lang.Text("backups.unsaved")))}
+		switch facts.BackupOf(name) {
+		case health.KeyWithVendor:
+			row.Confirmed = true
+		case health.KeyUnwrappable:
+			row.Confirm = urls.Backups.Confirm(name)
+		}
+		rows = append(rows, row)
 	}
-	name := kit.Untrusted(facts.Recipients[at].Name)
-	if n := len(facts.Unsavable()); n > 0 {
-		return v.Badge("warn", "backups.partly", name, n)
-	}
-	return v.Badge("ok", "backups.yes", name)
+	return rows
 }
 
-func (h *Handlers) recipientRow(ctx context.Context, v *kit.View, rec health.Recipient) (recipientRow, error) {
+// confirmVendorBackup is POST /console/backups/{name}/confirm, where the name is a key's.
+func (h *Handlers) confirmVendorBackup(w http.ResponseWriter, r *kit.Request) error {
+	if err := h.Manifests.ConfirmVendorBackup(r.Context(), r.PathValue("name"), r.Session.Principal.Requester()); err != nil {
+		return kit.ClusterFailure(err)
+	}
+	return kit.Redirect(w, urls.Backups.List())
+}
+
+// answer says whether the CA could be restored today.
+func answer(v *kit.View, facts *health.Facts) kit.Badge {
+	switch ready := facts.Readiness(); {
+	case ready.Ready() && ready.From != nil:
+		return v.Badge("ok", "backups.yes", kit.Untrusted(ready.From.Name))
+	case ready.Ready():
+		return v.Badge("ok", "backups.vendor")
+	case ready.Keys && facts.Dev:
+		return v.Badge("idle", "backups.keysOnly")
+	}
+	return v.Badge("bad", "backups.no")
+}
+
+func (h *Handlers) recipientRow(ctx context.Context, v *kit.View, rec health.Recipient, state health.KeyBackup) (recipientRow, error) {
 	id, err := h.Ledger.ID(ctx)
 	if err != nil {
 		return recipientRow{}, err
@@ -150,7 +176,8 @@ func (h *Handlers) recipientRow(ctx context.Context, v *kit.View, rec health.Rec
 		Wrapped:    v.Timestamp(rec.Wrapped.At),
 		Manifest:   v.Timestamp(rec.Manifest.At),
 		Removed:    rec.Removed,
-		Restorable: rec.Restorable(),
+		Restorable: state == health.KeyRestorable,
+		Fails:      rec.Failure != "",
 		Verify:     urls.Backups.Verify(rec.Name),
 		Ask:        urls.Backups.Request(rec.Name),
 		Raw:        rec.Name,
@@ -178,8 +205,10 @@ func (h *Handlers) recipientRow(ctx context.Context, v *kit.View, rec health.Rec
 		row.State = v.Badge("ok", "backup.whole")
 	case len(rec.Missing) > 0:
 		row.State = v.Badge("bad", "backup.missing", len(rec.Missing))
-	case rec.Failure != "":
+	case state == health.KeyFailsTest:
 		row.State = v.Badge("bad", "backup.failed")
+	case state == health.KeyOnSameDisk, state == health.KeyManifestLocal:
+		row.State = v.Badge("warn", "backup.local")
 	default:
 		row.State = v.Badge("warn", "backup.noManifest")
 	}
@@ -206,7 +235,7 @@ func (h *Handlers) verifyBackup(w http.ResponseWriter, r *kit.Request) error {
 	ctx, cancel := r.DetachSlow(w)
 	defer cancel()
 
-	checks, err := h.Backups.VerifyBackup(ctx, r.PathValue("name"))
+	checks, err := h.Manifests.Verify(ctx, r.PathValue("name"))
 	if err != nil {
 		return h.tokenFailed(w, r, err)
 	}

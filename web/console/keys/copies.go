@@ -12,6 +12,7 @@ import (
 	"chancery/admin"
 	"chancery/api/rbac"
 	"chancery/hsmstore"
+	"chancery/ops/health"
 	"chancery/ops/keys"
 	"chancery/web/console/auditlog"
 	"chancery/web/console/kit"
@@ -79,16 +80,33 @@ func (h *Handlers) copies(r *kit.Request, v *kit.View, k keys.Key, top head) (an
 		tone, state = "idle", "backup.gone"
 	case k.Internal():
 		tone, state = "idle", "backup.needless"
-	case len(d.Backups) > 0 && shown.State == keys.NeedsBackup:
-		state = "backup.unlisted"
-	case len(d.Backups) > 0:
-		tone, state = "ok", "backup.kept"
+	case v.MayOn(rbac.ReadBackups, rbac.Resource{}):
+		tone, state = describeBackup(h.Health.Report(r.Context()).Facts.BackupOf(shown.ClusterKey))
 	}
 
 	d.Backup = v.Badge(tone, "copy."+state)
 	d.BackupWhy = v.Lang.Text("copy." + state + ".why")
 	v.SetEquivalent("key attributes", "", shown.ClusterKey)
 	return d, nil
+}
+
+// describeBackup returns the tone and the text for the state of a backup.
+func describeBackup(state health.KeyBackup) (tone, text string) {
+	switch state {
+	case health.KeyRestorable:
+		return "ok", "backup.kept"
+	case health.KeyWithVendor:
+		return "ok", "backup.vendor"
+	case health.KeyUnwrappable:
+		return "warn", "backup.unwrappable"
+	case health.KeyFailsTest:
+		return "bad", "backup.failed"
+	case health.KeyOnSameDisk, health.KeyManifestLocal:
+		return "warn", "backup.local"
+	case health.KeyInNoManifest:
+		return "warn", "backup.unlisted"
+	}
+	return "warn", "backup.none"
 }
 
 // backupsOf names the backup HSMs that have a version, if the user may know.

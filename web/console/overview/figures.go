@@ -84,21 +84,25 @@ func (h *Handlers) certificateFigure(ctx context.Context, v *kit.View, name, sea
 
 const exactUpTo = 1000
 
-// lastBackup says how old the newest manifest is, if a backup would bring back every key.
+// lastBackup says how old the newest manifest or backup is, if it would bring the CA back. Development mode backs up only the keys.
 func lastBackup(v *kit.View, facts *health.Facts) string {
-	var newest time.Time
+	times := []time.Time{{}}
 	for _, r := range facts.Recipients {
-		if r.Manifest.At.After(newest) {
-			newest = r.Manifest.At
-		}
+		times = append(times, r.Manifest.At)
+	}
+	for _, set := range facts.Sets {
+		times = append(times, set.Made)
 	}
 
-	if newest.IsZero() {
+	newest := slices.MaxFunc(times, time.Time.Compare)
+	ready := facts.Readiness()
+	switch {
+	case newest.IsZero() && ready.Ready():
+		return v.Lang.Text("tile.external")
+	case newest.IsZero():
 		return v.Lang.Text("tile.never")
+	case ready.Ready(), ready.Keys && facts.Dev:
+		return v.Timestamp(newest).Ago
 	}
-	if !slices.ContainsFunc(facts.Recipients, health.Recipient.Restorable) {
-		return v.Lang.Text("tile.incomplete")
-	}
-
-	return v.Timestamp(newest).Ago
+	return v.Lang.Text("tile.incomplete")
 }

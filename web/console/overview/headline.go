@@ -104,7 +104,13 @@ func jobRows(v *kit.View, report *health.Report) (rows []jobRow) {
 
 	for _, job := range healthcheck.Jobs {
 		state := report.State(job)
-		rows = append(rows, jobRow{Name: v.Lang.Text("job." + string(job)), State: v.Badge(tones[state], "health."+state.String())})
+		row := jobRow{Name: v.Lang.Text("job." + string(job)), State: v.Badge(tones[state], "health."+state.String())}
+
+		// Development mode does not warn of what it leaves without a backup.
+		if job == healthcheck.Restore && state == healthcheck.OK && !report.Facts.Readiness().Ready() {
+			row.State = v.Badge("idle", "health.unsaved")
+		}
+		rows = append(rows, row)
 	}
 	return rows
 }

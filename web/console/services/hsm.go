@@ -83,8 +83,6 @@ type Usage interface {
 // Backups has the backup HSMs.
 type Backups interface {
 	RecipientStatuses(ctx context.Context) ([]hsmstore.RecipientStatus, error)
-	// VerifyBackup verifies every key on the recipient's token.
-	VerifyBackup(ctx context.Context, name string) ([]hsmstore.BackupCheck, error)
 }
 
 // KeyBackups finds the backups of a key.
@@ -93,8 +91,12 @@ type KeyBackups interface {
 	BackupHolders(ctx context.Context, key hsmstore.KeyID) ([]string, error)
 }
 
-// Manifests creates the manifests of backup HSMs.
+// Manifests creates the manifests of backup HSMs, and the other evidence that keys can be restored.
 type Manifests interface {
 	// Manifest records a manifest in the audit log and returns it with its proof.
 	Manifest(ctx context.Context, name string) (hsmapi.BackupManifest, error)
+	// Verify verifies every key on the recipient's token.
+	Verify(ctx context.Context, name string) ([]hsmstore.BackupCheck, error)
+	// ConfirmVendorBackup records that the vendor's backup has a key.
+	ConfirmVendorBackup(ctx context.Context, key, reason string) error
 }

@@ -166,6 +166,7 @@ func (backupsURLs) Verify(name string) Path    { return joinNamed("backups", nam
 func (backupsURLs) Manifest(name string) Path  { return joinNamed("backups", name, "manifest") }
 func (backupsURLs) Designate(name string) Path { return joinNamed("backups", name, "designate") }
 func (backupsURLs) Remove(name string) Path    { return joinNamed("backups", name, "remove") }
+func (backupsURLs) Confirm(key string) Path    { return joinNamed("backups", key, "confirm") }
 func (backupsURLs) Request(name string) Path   { return joinNamed("backups", name, "ask") }
 
 type caURLs struct{}

@@ -111,7 +111,8 @@ func (b *backupRequest) run(c *cobra.Command, g *approve.Request, name string) e
 	p := command.ProgressOf(c)
 	defer p.End()
 
-	if b.verify {
+	// A manifest is of no use while its backup HSM fails, so that is tested again first.
+	if b.verify || rec.Failure != "" {
 		p.Show("verifying every key on %s", name)
 		checks, err := g.API.Post(ctx, hsmapi.VerifyBackup.For(name), api.Empty{})
 		if err != nil {

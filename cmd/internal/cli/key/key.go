@@ -49,7 +49,7 @@ func Command() *cobra.Command {
 			client.KeyNames(func(k hsmapi.Key) bool { return k.State == hsmstore.KeyUsable })),
 		switchCommand(hsmapi.EnableKey, "Re-enable a disabled key",
 			client.KeyNames(func(k hsmapi.Key) bool { return k.State == hsmstore.KeyDisabled })),
-		keyDescribeCommand())
+		keyDescribeCommand(), keyConfirmBackupCommand())
 	return c
 }
 
@@ -59,6 +59,15 @@ func keyDescribeCommand() *cobra.Command {
 	command.CompleteArg(c, client.KeyNames(nil))
 	c.Example = `  chancery key describe release --reason "signs the installers"`
 	return command.Needs(c, rbac.ManageKeys)
+}
+
+func keyConfirmBackupCommand() *cobra.Command {
+	c := new(client.Remote).ActCommand(hsmapi.ConfirmVendorBackup, "key", "Confirm that the HSM vendor's backup has a key", client.OnlyReason)
+	c.Long = "No backup HSM can hold the keys of native HSMs, adopted keys, or keys that their device cannot wrap. chancery status\n" +
+		"warns of each such key until you confirm that you have backed it up with the vendor's tools. The audit log records that."
+	command.CompleteArg(c, client.KeyNames(nil))
+	c.Example = `  chancery key confirm-backup release --reason "in the cluster backup of 12 May"`
+	return command.Needs(c, rbac.ManageBackups)
 }
 
 // switchCommand returns key disable or key enable. Afterwards they say whether a key with several versions works.

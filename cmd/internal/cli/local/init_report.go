@@ -163,7 +163,11 @@ func lacks(cfg *config.Config, userList quorum.UserList, made server.Created) (l
 	}
 
 	switch {
+	case len(made.Recipients) > len(made.SameDisk):
 	case len(made.Recipients) > 0:
+		lacks = append(lacks, fmt.Sprintf("a backup of its keys on another disk, since %s is a software token on this one: move its "+
+			"token folder, or copy that folder to another site after each new key and set copied_elsewhere: true in hsm.backups",
+			made.SameDisk[0]))
 	case len(cfg.HSM.Backups) > 0:
 		name := cfg.HSM.Backups[0].Name
 		lacks = append(lacks, fmt.Sprintf("a backup of its keys, since --designate was not given: "+

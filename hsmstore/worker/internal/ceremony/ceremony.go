@@ -10,9 +10,11 @@ import (
 	"github.com/miekg/pkcs11"
 
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/softhsm/distro"
 	"chancery/hsmstore/worker/internal/child"
 	"chancery/hsmstore/worker/internal/keyops"
 	"chancery/hsmstore/worker/internal/token"
+	"chancery/internal/disks"
 )
 
 // ceremony is the token, its PINs, and the acts that this process may perform on it.
@@ -64,6 +66,9 @@ func (c *ceremony) describeToken() (out protocol.TokenInfo, err error) {
 			Firmware:     fmt.Sprintf("%d.%d", info.FirmwareVersion.Major, info.FirmwareVersion.Minor),
 		}
 		out.Mechanisms = token.MechanismNumbers(list)
+		if distro.IsModule(c.setup.Module) {
+			out.Disk, _ = disks.Of(distro.TokenFolder()) // SoftHSM has just read that folder
+		}
 		return nil
 	}
 
