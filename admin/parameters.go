@@ -122,11 +122,6 @@ func (p KeyParameters) Keys() []KeyParameters {
 	return []KeyParameters{p}
 }
 
-// NeedsVendorBackup reports whether the key encrypts only once it is backed up, although no backup HSM can hold it.
-func (p KeyParameters) NeedsVendorBackup() bool {
-	return p.Purpose == audit.PurposeEncryption.String() && len(p.HSMs) > 0
-}
-
 // HSMParameters are the parameters of [AddHSM]: the token as the server sees it.
 type HSMParameters struct {
 	Why

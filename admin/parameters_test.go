@@ -66,20 +66,6 @@ func TestActOfACertificateMentionsOnlyChosenNames(t *testing.T) {
 	expect.Contains(t, "the act with names", p.Act(), plain+" names ")
 }
 
-func TestOnlyAnEncryptionKeyOnChosenHSMsNeedsAVendorBackup(t *testing.T) {
-	encryption := audit.PurposeEncryption.String()
-	for _, c := range []struct {
-		key  admin.KeyParameters
-		want bool
-	}{
-		{admin.KeyParameters{Purpose: encryption, HSMs: []string{"alpha"}}, true},
-		{admin.KeyParameters{Purpose: encryption}, false},
-		{admin.KeyParameters{Purpose: "code", HSMs: []string{"alpha"}}, false},
-	} {
-		expect.Equal(t, fmt.Sprint("NeedsVendorBackup of ", c.key), c.key.NeedsVendorBackup(), c.want)
-	}
-}
-
 func TestGenesisWithUnreadableActsIsNotResumed(t *testing.T) {
 	genesis := audit.Leaf{Kind: audit.KindGenesis, Fields: audit.Fields{{Tag: audit.TagActs, Value: []byte{0, 9, 'a'}}}}
 	expect.ErrorIs(t, "ResumeGenesis", errorOf(admin.ResumeGenesis(genesis, nil)), audit.ErrLeaf)

@@ -27,7 +27,8 @@ type IssuerFacts struct {
 func (reg *Registry) Facts() (all []IssuerFacts) {
 	for _, i := range reg.All() {
 		member, _ := i.key.Offline()
-		all = append(all, IssuerFacts{Name: i.name, Key: i.key.Name(), Top: i.IsTop(), Adopted: i.adoption != nil, Offline: member != ""})
+		offline := member != "" || i.key.AwaitsOfflineHSM()
+		all = append(all, IssuerFacts{Name: i.name, Key: i.key.Name(), Top: i.IsTop(), Adopted: i.adoption != nil, Offline: offline})
 	}
 	return all
 }

@@ -80,7 +80,7 @@ func (i *Issuer) KeyUnavailable() bool {
 
 // KeyUnavailableOnRecord is a stricter [Issuer.KeyUnavailable], which decides whether a missing CRL is excused from raising an alarm.
 func (i *Issuer) KeyUnavailableOnRecord() bool {
-	if _, inactive := i.key.Offline(); inactive != nil {
+	if _, inactive := i.key.Offline(); inactive != nil || i.key.AwaitsOfflineHSM() {
 		return true
 	}
 

@@ -1,15 +1,18 @@
 package hsmstore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"chancery/admin"
 	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/internal/keybackup"
+	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/protocol"
-	"chancery/hsmstore/protocol/keyalg"
+	"chancery/hsmstore/record"
 )
 
 // ErrNoRecipient means that no backup recipient has that name.
@@ -43,13 +46,82 @@ func Rehearse(ctx context.Context, cfg HSMConfig, rec RecipientRecord, ledger au
 	return keybackup.Rehearse(ctx, cfg, rec, ledger, keys)
 }
 
-// backedUp reports whether a key is wrapped to the backup recipients when it is created. That leaves out the keys that belong to this audit
-// log or are confined to named HSMs, and Ed25519 keys, which no module wraps.
-func (p KeySpec) backedUp() bool {
-	if isHSMsOwn(p.Purpose) || p.HSMs != nil {
-		return false
+// Why an HSM's keys get no backup. Manifests and the console show these texts.
+const (
+	hsmCannotWrap  = "its HSMs cannot wrap it; use their vendor's backup"
+	cannotWrapKind = "its HSM does not wrap keys of this algorithm"
+	notExtractable = "it was generated as non-extractable"
+)
+
+// whyNotWrapped reports why an HSM cannot wrap a key for a backup, or "".
+func (m *hsm) whyNotWrapped(algorithm string, pinned bool) string {
+	switch {
+	case !m.canWrap():
+		return hsmCannotWrap
+	case keybackup.DependsOnDevice(algorithm, pinned) && !m.wrapsAlgorithm(algorithm):
+		return cannotWrapKind
 	}
-	return p.Algorithm != keyalg.Ed25519
+	return ""
+}
+
+// wrapTrial is the result of a protocol.CmdTryWrap.
+type wrapTrial struct {
+	worker *process.Link // that was running then
+	wraps  bool
+}
+
+// wrapsAlgorithm has the device wrap a throwaway key, once for each start of its worker: the module may have been upgraded meanwhile. An
+// HSM that could never be asked counts as able, so that its keys are reported as missing from the backups.
+func (m *hsm) wrapsAlgorithm(algorithm string) bool {
+	worker := m.worker()
+	cached, tried := m.wrapTrials.Load(algorithm)
+	last, _ := cached.(wrapTrial)
+	if worker == nil || worker == last.worker {
+		return last.wraps || !tried
+	}
+
+	ctx, cancel := context.WithTimeout(m.cluster.running, process.StartTimeout)
+	defer cancel()
+
+	trial := wrapTrial{worker: worker}
+	c, err := process.StartCeremony(ctx, m.cfg, m.status().Serial, protocol.Approval{}, false)
+	if err == nil {
+		defer c.End()
+		err = c.Do(ctx, protocol.CmdTryWrap, algorithm, &trial.wraps)
+	}
+	if err != nil {
+		m.log.Warn("the HSM could not be tested for wrapping, so such keys get no backup", "algorithm", algorithm, "err", err)
+	}
+
+	m.wrapTrials.Store(algorithm, trial)
+	return trial.wraps
+}
+
+// whyNone reports why a key that is created on an HSM is not wrapped to the backup recipients, or "".
+func (bk *Backups) whyNone(origin *hsm, spec KeySpec) string {
+	if isHSMsOwn(spec.Purpose) {
+		return record.LedgersOwn
+	}
+	pinned := spec.HSMs != nil
+	return cmp.Or(origin.whyNotWrapped(spec.Algorithm, pinned), bk.WhyNotHeld(spec.Algorithm, pinned))
+}
+
+// needsRecipients reports whether a new key may get a backup. A key that cannot be generated at all is refused later.
+func (lc *Lifecycle) needsRecipients(spec KeySpec) bool {
+	hsms, err := lc.hsmsFor(spec)
+	return err == nil && lc.backups.whyNone(originAmong(hsms), spec) == ""
+}
+
+// WhyNoBackup reports why no backup HSM could hold a new key, or "". Officers read that before they vote.
+func (lc *Lifecycle) WhyNoBackup(ctx context.Context, spec KeySpec) string {
+	hsms, err := lc.hsmsFor(spec)
+	if err != nil {
+		return ""
+	}
+	if keybackup.DependsOnDevice(spec.Algorithm, spec.HSMs != nil) {
+		lc.backups.LearnProfiles(ctx)
+	}
+	return lc.backups.whyNone(originAmong(hsms), spec)
 }
 
 // backUpNewKeys wraps keys that are being generated to the recipients.
@@ -93,11 +165,38 @@ func (v backupView) HSMs() (out []keybackup.HSM) {
 }
 
 func (v backupView) WrappingSource(key string) (keybackup.HSM, bool) {
-	m := v.s.cluster.wrappingSource(v.s.keys.lookup(key))
-	if m == nil {
-		return keybackup.HSM{}, false
+	k := v.s.keys.lookup(key)
+	if m := v.s.cluster.wrappingSource(k); m != nil {
+		return m.forBackup(), true
 	}
-	return m.forBackup(), true
+	if m := v.s.cluster.offlineHolder(k); m != nil {
+		return m.forBackup(), false
+	}
+	return keybackup.HSM{}, false
+}
+
+func (v backupView) WhyNotWrapped(k KeyRecord) string {
+	why := hsmCannotWrap
+	for _, m := range v.s.cluster.list() {
+		if !slices.Contains(k.Members, m.cfg.Name) {
+			continue
+		}
+		if m.cfg.Role == RoleOffline && v.s.keys.lookup(k.Name).isNonExtractable() {
+			return notExtractable
+		}
+		if why = m.whyNotWrapped(k.Algorithm, k.Confined); why == "" {
+			break
+		}
+	}
+	return why
+}
+
+// isNonExtractable reads from the entry of an offline key's generation whether the key can leave its HSM; up to release 0.5.0, none could.
+// While the entry cannot be read, the key counts as extractable, and so as missing from the backups.
+func (k *Key) isNonExtractable() bool {
+	attributes, _ := k.creationField(audit.TagAttributes)
+	items, _ := audit.ParseList(attributes) // a restored key has none
+	return slices.ContainsFunc(items, func(item []byte) bool { return string(item) == "EXTRACTABLE=false" })
 }
 
 func (v backupView) Identify(ctx context.Context, cfg HSMConfig) (keybackup.Token, error) {

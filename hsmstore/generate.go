@@ -90,8 +90,8 @@ func (lc *Lifecycle) GenerateKey(ctx context.Context, grant *admin.Grant, spec K
 // A key that an interrupted ceremony left unproved stays so until the officers approve a new request for it. The call with that grant
 // continues where the first call stopped.
 //
-// All HSMs of the specs must be up. On an HSM with native replication a key is non-extractable and can have no other HSM; a key that no
-// module can wrap (Ed25519) lives on one HSM too.
+// All HSMs of the specs must be up. On an HSM with native replication a key is non-extractable and can have no other HSM; an Ed25519 key
+// lives on one HSM too.
 //
 // Errors wrap quorum.ErrNotGranted, ErrUnavailable, ErrPIN, audit.ErrExists for a name
 // that is taken.
@@ -126,7 +126,7 @@ func (lc *Lifecycle) generate(ctx context.Context, grant *admin.Grant, auth prot
 	// 1. Check what can be checked before a key exists, and spend the acts. That includes logging in on the backup recipients, because a
 	// key must not become usable without its backup. So a recipient's ceremony process verifies the signed approval, records it as spent in
 	// its token's state log and logs in the SO, all before Grant.Spend. No key or KEK is created until after that.
-	recipients, err := lc.backups.hooks.Open(ctx, auth.For(wanted...), slices.ContainsFunc(specs, KeySpec.backedUp))
+	recipients, err := lc.backups.hooks.Open(ctx, auth.For(wanted...), slices.ContainsFunc(specs, lc.needsRecipients))
 	if err != nil {
 		return nil, err
 	}
@@ -144,8 +144,7 @@ func (lc *Lifecycle) generate(ctx context.Context, grant *admin.Grant, auth prot
 	}
 
 	for _, pk := range pending {
-		backupWanted := recipients.Any() && pk.spec.backedUp()
-		pk.backup = backupWanted && pk.origin.canWrap()
+		pk.backup = recipients.Any() && lc.backups.whyNone(pk.origin, pk.spec) == ""
 		if !pk.backup {
 			continue
 		}
@@ -413,8 +412,8 @@ func (lc *Lifecycle) generateAtOrigins(ctx context.Context, auth protocol.Approv
 		var mine []*pendingKey
 		var objects []protocol.KeyObject
 		for _, pk := range pending {
-			// A key that is never to be copied by wrapping is generated as non-extractable.
-			originLetsKeysOut := !pk.origin.native() && pk.origin.replicates()
+			// A key that is never to be copied or backed up by wrapping is generated as non-extractable.
+			originLetsKeysOut := !pk.origin.native() && (pk.origin.replicates() || pk.origin.canWrap())
 			pk.object = protocol.KeyObject{
 				ID:         pk.rec.ID,
 				Name:       pk.spec.Name,

@@ -75,6 +75,8 @@ func (m *HSMStatus) whyNotUp() error {
 
 // hsm is one HSM and the worker process that serves it now.
 type hsm struct {
+	wrapTrials sync.Map // algorithm -> wrapTrial
+
 	cfg     process.Launcher
 	cluster *cluster
 	log     *slog.Logger
@@ -651,8 +653,18 @@ func (m *hsm) vendor() device.Vendor {
 	return device.VendorOf(m.cfg.Module, m.workerStatus.Profile.Manufacturer, m.workerStatus.Profile.Model)
 }
 
-// canWrap reports whether the HSM can be the source of a copy, a backup or an export.
-func (m *hsm) canWrap() bool { return !m.native() && !m.cfg.WeakUnwrap }
+// canWrap reports whether the HSM can be the source of a copy, a backup or an export. An offline HSM has no setting for
+// that, so what is known of its device decides.
+func (m *hsm) canWrap() bool {
+	if m.cfg.Role != RoleOffline {
+		return !m.native() && !m.cfg.WeakUnwrap
+	}
+
+	vendor := m.vendor()
+	qualified := m.cfg.Current().Profile
+	noCopies := qualified != nil && qualified.NoCopies != "" || vendor.Hints.NoCopies != ""
+	return !noCopies && !vendor.Card && vendor.Hints.SO != "none"
+}
 
 // workerEnded notes when a worker that was up exited, so that requests wait briefly for its successor.
 func (m *hsm) workerEnded(l *process.Link) {

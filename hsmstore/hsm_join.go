@@ -194,8 +194,13 @@ func (ms *Membership) AddHSM(ctx context.Context, grant *admin.Grant, cfg HSMCon
 		}
 	}
 
+	restored, err := ms.restoreOfflineKeys(ctx, grant, auth.For(cand.Acts[0]), m, progress)
+	if err != nil {
+		return err
+	}
+
 	// 5. Prove every copy. Only then is the HSM recorded as active, and given requests.
-	if err := ms.proveCopies(ctx, grant, m, progress); err != nil {
+	if err := ms.proveCopies(ctx, grant, m, append(ms.missingOn(m), restored...), progress); err != nil {
 		return err
 	}
 	if err := ms.recordActive(ctx, m, "joined"); err != nil {
@@ -240,7 +245,7 @@ func (ms *Membership) joiningHSM(cfg HSMConfig, cand Candidate) (*hsm, error) {
 		case m.native() != (cfg.Replication == ReplicateNative):
 			return nil, fmt.Errorf("%w: HSM %s is enrolled with replication %s; to change that, remove the HSM first",
 				ErrStanding, cfg.Name, st.Replication)
-		case sameTokenDrained && !ms.hasAllKeys(m):
+		case sameTokenDrained && (!ms.hasAllKeys(m) || len(ms.strandedKeys(m)) > 0):
 			// This continues an earlier AddHSM, with the configuration as it is now.
 			m.cfg.HSM = cfg
 			m.cfg.TokenSerial = cand.Serial
@@ -359,9 +364,7 @@ func (ms *Membership) startJoining(ctx context.Context, grant *admin.Grant, m *h
 }
 
 // proveCopies proves each key that was copied to a joining HSM. The row that makes the HSM a holder of the key commits with the proof.
-func (ms *Membership) proveCopies(ctx context.Context, grant *admin.Grant, m *hsm, progress func(string)) error {
-	missing := ms.missingOn(m)
-
+func (ms *Membership) proveCopies(ctx context.Context, grant *admin.Grant, m *hsm, missing []*Key, progress func(string)) error {
 	// The HSM is not listed as a holder yet, so the usual load request leaves these keys out.
 	load := ms.cluster.loadRequest(m.cfg.Name)
 	for _, k := range missing {

@@ -157,15 +157,16 @@ func (sess *ImportSession) Finish(ctx context.Context, grant *admin.Grant, spec 
 	}
 
 	auth := im.approvals.ForGrant(ctx, grant).For(spec.Act())
-	recipients, err := im.backups.hooks.Open(ctx, auth,
-		KeySpec{Purpose: spec.Purpose, Algorithm: spec.Algorithm, HSMs: spec.HSMs}.backedUp())
+	key := KeySpec{Purpose: spec.Purpose, Algorithm: spec.Algorithm, HSMs: spec.HSMs}
+	recipients, err := im.backups.hooks.Open(ctx, auth, im.backups.whyNone(sess.hsm, key) == "")
 	if err != nil {
 		return nil, err
 	}
 	defer recipients.End()
 
-	// A key on a native HSM gets no backup, so it does not matter what the recipients could hold.
-	if err := recipients.CanHold(spec.Name, spec.Algorithm); err != nil && !sess.hsm.native() {
+	// Opening the recipients has shown which algorithms they have.
+	getsBackup := recipients.Any() && im.backups.whyNone(sess.hsm, key) == ""
+	if err := recipients.CanHold(spec.Name, spec.Algorithm); err != nil && getsBackup {
 		return nil, err
 	}
 
@@ -189,7 +190,7 @@ func (sess *ImportSession) Finish(ctx context.Context, grant *admin.Grant, spec 
 		return nil, err
 	}
 
-	pk.backup = recipients.Any() && !pk.origin.native()
+	pk.backup = getsBackup && !pk.origin.native()
 	if pk.backup || len(pk.targets()) > 0 {
 		if err := im.copyAndBackUp(ctx, grant, pk, auth, recipients); err != nil {
 			return nil, err

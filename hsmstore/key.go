@@ -41,6 +41,7 @@ type Key struct {
 	paces         sync.Map      // *member -> time.Duration of one signature in its module
 
 	description atomic.Pointer[string]
+	creation    atomic.Pointer[audit.Leaf] // see creationField
 
 	// loaded is closed once this node's workers have been told of a key that another node has created. It is nil for other keys.
 	loaded <-chan struct{}

@@ -13,7 +13,9 @@ import (
 	"chancery/hsmstore/protocol/statelog"
 )
 
-// An offline HSM signs only while a quorum of officers has activated it. Its keys are generated on it, are non-extractable, and stay there.
+// An offline HSM signs only while a quorum of officers has activated it. Its keys are generated on it, and leave it only for a backup
+// that needs as many officers (offline_restore.go).
+//
 // Its user PIN was generated in the ceremony in which it joined, is stored nowhere, and is split among the officers by Shamir's scheme,
 // like an SO PIN (package shares).
 //
@@ -42,14 +44,14 @@ type activation struct {
 // replicates reports whether keys are copied to an HSM and from it.
 func (m *hsm) replicates() bool { return m.cfg.Role != RoleOffline }
 
-// offlineHolder returns the offline HSM that holds a key, nil if there is none.
-func (cl *cluster) offlineHolder(k *Key) *hsm {
+// offlineHolder returns the offline HSM that holds a key, nil if there is none. It passes over a lost HSM that has a successor.
+func (cl *cluster) offlineHolder(k *Key) (holder *hsm) {
 	for _, m := range cl.list() {
-		if m.cfg.Role == RoleOffline && k.isOn(m) {
-			return m
+		if m.cfg.Role == RoleOffline && k.isOn(m) && (holder == nil || holder.isGivenUp()) {
+			holder = m
 		}
 	}
-	return nil
+	return holder
 }
 
 // errIfInactive returns nil unless officers must activate the HSM first.
@@ -65,6 +67,9 @@ func (k *Key) Offline() (hsmName string, inactive error) {
 	m := k.signingPath.cluster.offlineHolder(k)
 	if m == nil {
 		return "", nil
+	}
+	if m.isGivenUp() { // it too waits for officers
+		return m.cfg.Name, &InactiveError{m.cfg.Name}
 	}
 	return m.cfg.Name, m.errIfInactive()
 }

@@ -8,6 +8,7 @@ import (
 
 	"chancery/admin"
 	"chancery/hsmstore/device"
+	"chancery/hsmstore/internal/keybackup"
 	"chancery/hsmstore/internal/pincheck"
 	"chancery/hsmstore/internal/process"
 	"chancery/internal/phrase"
@@ -51,7 +52,7 @@ func (lc *Lifecycle) ReadyToGenerate(ctx context.Context, effort admin.Effort, s
 // readyToCopy checks the logins with which a new key gets from its origin to its other HSMs and to the backup recipients.
 func (lc *Lifecycle) readyToCopy(ctx context.Context, effort admin.Effort, spec KeySpec, origin *hsm, hsms []*hsm) error {
 	var recipients []RecipientRecord
-	if spec.backedUp() {
+	if lc.backups.whyNone(origin, spec) == "" {
 		all, err := lc.backups.Recipients(ctx)
 		if err != nil {
 			return fmt.Errorf("reading backup recipients: %w", err)
@@ -63,7 +64,7 @@ func (lc *Lifecycle) readyToCopy(ctx context.Context, effort admin.Effort, spec 
 		}
 	}
 
-	if origin.canWrap() {
+	if !keybackup.DependsOnDevice(spec.Algorithm, spec.HSMs != nil) {
 		if err := lc.backups.ReadyToHold(ctx, effort, spec.Name, spec.Algorithm, recipients); err != nil {
 			return err
 		}
@@ -71,8 +72,7 @@ func (lc *Lifecycle) readyToCopy(ctx context.Context, effort admin.Effort, spec 
 
 	// SO PINs are needed only if the key leaves its origin. A weak_unwrap HSM receives keys without its SO.
 	var needed []*hsm
-	getsBackup := len(recipients) > 0 && origin.canWrap()
-	if len(hsms) > 1 || getsBackup {
+	if len(hsms) > 1 || len(recipients) > 0 {
 		needed = slices.DeleteFunc(slices.Clone(hsms), func(m *hsm) bool { return m != origin && m.cfg.WeakUnwrap })
 	}
 
@@ -176,6 +176,16 @@ func (ms *Membership) ReadyToAdd(ctx context.Context, effort admin.Effort, cfg H
 		}
 		if !slices.Contains(sources, from) {
 			sources = append(sources, from)
+		}
+	}
+
+	backups, err := ms.lockedBackupsFor(ctx, joining)
+	if err != nil {
+		return err
+	}
+	for _, locked := range backups {
+		if err := ms.backups.ReadyToUnlock(ctx, effort, locked); err != nil {
+			return err
 		}
 	}
 

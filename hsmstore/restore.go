@@ -2,6 +2,7 @@ package hsmstore
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"chancery/audit"
 	"chancery/hsmstore/internal/keybackup"
 	"chancery/hsmstore/protocol"
+	"chancery/hsmstore/protocol/keyalg"
 	"chancery/hsmstore/record"
 )
 
@@ -32,6 +34,11 @@ func (bs *Bootstrap) Restore(ctx context.Context, grant *admin.Grant, g audit.Ge
 	if err != nil {
 		return err
 	}
+
+	// The keys of offline HSMs stay in their backups until an offline HSM joins.
+	offline := slices.DeleteFunc(slices.Clone(r.Keys), func(k BackupKey) bool { return !k.Locked() })
+	r.Keys = slices.DeleteFunc(slices.Clone(r.Keys), BackupKey.Locked)
+
 	restore, err := keybackup.NewRestore(bs.ledger, bs.log, grant, m.forBackup(), g.UserList, r)
 	if err != nil {
 		return err
@@ -81,6 +88,12 @@ func (bs *Bootstrap) Restore(ctx context.Context, grant *admin.Grant, g audit.Ge
 
 	for _, pk := range restored {
 		if pk.rec.CreationEntry, err = bs.recordRestored(ctx, grant, pk, r); err != nil {
+			return err
+		}
+	}
+
+	for _, k := range offline {
+		if err := bs.carryOfflineKey(ctx, grant, k, r); err != nil {
 			return err
 		}
 	}
@@ -154,7 +167,6 @@ func restoredKey(m *hsm, was KeyRecord, created protocol.CreatedKey) *pendingKey
 	rec.State = KeyUnproved
 	rec.CreationEntry = 0
 	rec.Adopted = nil
-	rec.Confined = false
 	return &pendingKey{
 		spec: KeySpec{Name: rec.Name}, finalState: was.State, hsms: []*hsm{m}, origin: m,
 		object: rec.Object(), created: created, rec: rec,
@@ -177,4 +189,47 @@ func (bs *Bootstrap) recordRestored(ctx context.Context, grant *admin.Grant, pk 
 	}
 
 	return a.Index, nil
+}
+
+// carryOfflineKey records the key of an offline HSM, without an HSM, and with its locked backup on what is now a former recipient.
+func (bs *Bootstrap) carryOfflineKey(ctx context.Context, grant *admin.Grant, k BackupKey, r Restoration) error {
+	rec := k.KeyRecord
+	rec.Origin = r.Recipient.Name
+	rec.CreationEntry = 0
+	rec.Members = nil
+
+	alg, err := keyalg.ByName(rec.Algorithm)
+	if err != nil {
+		return err
+	}
+
+	var f audit.Fields
+	f.Hash(audit.TagKey, sha256.Sum256(rec.SPKI))
+	f.Text(audit.TagKeyName, rec.Name)
+	f.Bytes(audit.TagSPKI, rec.SPKI)
+	f.Uint8(audit.TagPurpose, uint8(rec.Purpose))
+	f.Bytes(audit.TagAlgorithm, alg.Identifier)
+	f.Text(audit.TagState, string(rec.State))
+	f.Text(audit.TagRole, string(RoleOffline))
+	f.Text(audit.TagRecipient, r.Recipient.Name)
+	f.Text(audit.TagSerialNumber, r.Recipient.Serial)
+	f.Hash(audit.TagSubject, sha256.Sum256(k.Blob))
+	f.Hash(audit.TagManifest, r.Manifest)
+	f.Text(audit.TagSource, r.Origin)
+	f.Hash(audit.TagGrant, grant.Hash())
+
+	a, err := bs.ledger.Append(ctx, audit.Event(audit.OpRestore, f), record.PutKey{KeyRecord: rec},
+		record.PutRecipient{Name: r.Recipient.Name, Serial: r.Recipient.Serial, Label: r.Recipient.Label, Removed: true},
+		record.PutBackup{Key: rec.ID, Recipient: r.Recipient.Name, Way: k.Way, KEK: k.KEK, Blob: k.Blob})
+	if err != nil {
+		return fmt.Errorf("recording the offline key %q: %w", rec.Name, err)
+	}
+
+	rec.CreationEntry = a.Index
+	key, err := newKey(bs.lifecycle.signingPath, rec)
+	if err != nil {
+		return fmt.Errorf("key %q: %w", rec.Name, err)
+	}
+	bs.keys.put(key)
+	return nil
 }

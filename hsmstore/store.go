@@ -248,7 +248,7 @@ func (s *Store) Ready() bool {
 		case k.purpose != audit.PurposeIssuer:
 		case s.cluster.canSign(k):
 			someIssuer = true
-		case s.cluster.offlineHolder(k) != nil:
+		case s.cluster.offlineHolder(k) != nil, k.AwaitsOfflineHSM():
 			// It is normal that an offline issuer cannot sign.
 		case keyalg.IsMLDSA(k.alg.Name):
 			missesMLDSA = true

@@ -62,8 +62,8 @@ type Policy struct {
 	// WaitDays is how long a version or a tenant key must be out of use before it can be destroyed: 7 to 3650 days, by default 30.
 	// Any change of the policy restarts the waiting period of retired versions.
 	WaitDays int `json:"wait_days,omitzero"`
-	// VendorBackup lets the key encrypt although it is in no Chancery backup. Use it for adopted keys, keys pinned to certain HSMs,
-	// and HSM clusters that the vendor backs up. The officers vouch for that backup, and Chancery does not check it.
+	// VendorBackup lets the key encrypt although it is in no Chancery backup. Use it for adopted keys and for HSM
+	// clusters that the vendor backs up. The officers vouch for that backup, and Chancery does not check it.
 	VendorBackup bool `json:"vendor_backup,omitzero"`
 	// PKCS1 lets an RSA decryption key accept PKCS #1 v1.5 padding as well as OAEP. An invalid v1.5 ciphertext decrypts to random
 	// bytes instead of an error, because padding errors would help an attacker to decrypt other messages.

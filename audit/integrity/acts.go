@@ -103,7 +103,7 @@ func (m *approval) allows(l audit.Leaf) bool {
 
 	// This act is matched exactly, because adding an HSM with a role is a different act.
 	joins := []string{"add-member", hsm, serial}
-	if role := text(audit.TagRole); l.Op == audit.OpHSMAdd && role != "" {
+	if role := text(audit.TagRole); role != "" {
 		joins = append(joins, role)
 	}
 

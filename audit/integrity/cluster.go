@@ -16,6 +16,7 @@ type cluster struct {
 	joined       map[string]string      // by name: serial of the token that joined last
 	standings    map[string]string      // by name; absent if no entry has changed it since the HSM joined
 	roles        map[string]string      // by token serial
+	offline      map[[32]byte]bool      // the keys that belong on offline HSMs
 	hasOtherKeys map[string]bool        // serials of the tokens that have keys other than for checkpoints and probes
 	retired      bool                   // the officers have retired the whole cluster
 	recipients   map[string]RecipientRow
@@ -41,6 +42,7 @@ func newCluster() cluster {
 		standings:    map[string]string{},
 		roles:        map[string]string{},
 		hasOtherKeys: map[string]bool{},
+		offline:      map[[32]byte]bool{},
 		recipients:   map[string]RecipientRow{},
 		backups:      map[backupOf]BackupRow{},
 	}
@@ -77,6 +79,11 @@ func (c *cluster) event(index uint64, l audit.Leaf) error {
 		}
 		if named && l.Op == audit.OpRestore { // as it was in the predecessor
 			c.states[key] = text(audit.TagState)
+		}
+		if blob, ok := l.Hash(audit.TagSubject); ok && named && l.Op == audit.OpRestore { // an offline key stays in its backup
+			name := text(audit.TagRecipient)
+			c.recipients[name] = RecipientRow{Name: name, Serial: text(audit.TagSerialNumber), Leaf: index, Removed: true}
+			c.backups[backupOf{key, name}] = BackupRow{Key: key, Recipient: name, Blob: blob, Leaf: index}
 		}
 
 	case audit.OpKeyState:
@@ -140,7 +147,8 @@ func validKeyTransition(was, now string) bool {
 }
 
 // checkRole enforces the roles of HSMs. A token with the role checkpoint has only checkpoint and probe keys, before it joins and after. A
-// token with the role offline may also have issuer keys that were generated or adopted there, and no key is copied from it.
+// token with the role offline may also have issuer keys that were generated or adopted there, or that it has taken over from the
+// backup of another offline HSM. No other token gets such a key.
 func (c *cluster) checkRole(index uint64, l audit.Leaf) error {
 	text := func(t audit.Tag) string { b, _ := l.Get(t); return string(b) }
 	serial := text(audit.TagSerialNumber)
@@ -166,10 +174,16 @@ func (c *cluster) checkRole(index uint64, l audit.Leaf) error {
 			return nil
 		}
 
+		if l.Op == audit.OpRestore && role == "offline" { // no token gets the key yet
+			c.offline[key] = true
+			return nil
+		}
+
+		takesOver := l.Op == audit.OpKeyReplicate && role == "offline" && c.offline[key]
 		role = c.roles[serial]
 		originatesThere := l.Op == audit.OpKeyGenerate || l.Op == audit.OpKeyAdopt
 		ownIssuerKey := originatesThere && purpose == audit.PurposeIssuer
-		allowedByRole := role == "offline" && ownIssuerKey
+		allowedByRole := role == "offline" && (ownIssuerKey || takesOver)
 
 		// A token can get keys before it joins, and must then not join with a role.
 		c.hasOtherKeys[serial] = true
@@ -178,6 +192,12 @@ func (c *cluster) checkRole(index uint64, l audit.Leaf) error {
 		}
 		if from := text(audit.TagSource); l.Op == audit.OpKeyReplicate && c.roles[c.joined[from]] == "offline" {
 			return violate(index, "a key leaves the offline HSM %s", from)
+		}
+		if c.offline[key] && !allowedByRole {
+			return violate(index, "a key of an offline HSM is copied to token %q", serial)
+		}
+		if allowedByRole {
+			c.offline[key] = true
 		}
 	}
 

@@ -100,3 +100,24 @@ func TestNameOfARemovedHSMCanBeGivenToAnotherToken(t *testing.T) {
 
 	expect.Outcome(t, "Ledger", verifyOffline(l), "")
 }
+
+func TestOfflineKeyGoesOnlyToAnotherOfflineHSM(t *testing.T) {
+	key := tags{audit.TagKey: hashOf("k"), audit.TagKeyName: "k"}
+	offline := tags{audit.TagRole: "offline"}
+	takenOver := func(l *testLog) {
+		l.begin("add-member a a offline", "add-member b b offline", "add-member c c", "generate-key k issuer")
+		for name, role := range map[string]string{"a": "offline", "b": "offline", "c": ""} {
+			l.granted(name, audit.OpHSMAdd, tags{audit.TagMember: name, audit.TagSerialNumber: name, audit.TagRole: role})
+			l.hsms = append(l.hsms, HSMRow{Name: name, Serial: name, Role: role, Standing: "active"})
+		}
+
+		l.granted("", audit.OpKeyGenerate, key.with(tags{audit.TagPurpose: audit.PurposeIssuer, audit.TagSerialNumber: "a"}))
+		l.granted("copy", audit.OpKeyReplicate, key.with(offline).with(tags{audit.TagMember: "b", audit.TagSerialNumber: "b"}))
+		l.keys = []KeyRow{{Name: "k", Purpose: audit.PurposeIssuer, SPKI: []byte("k"), State: "usable"}}
+	}
+
+	checkTampering(t, byBoth, takenOver, map[string]tampering{
+		"to an online HSM": field("copy", audit.TagSerialNumber, "c", "a key of an offline HSM is copied"),
+		"another key":      field("copy", audit.TagKey, hashOf("other"), "has the role offline and gets another key"),
+	})
+}

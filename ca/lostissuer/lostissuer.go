@@ -1,4 +1,4 @@
-// Package lostissuer holds the CAs that a restore could not recover, such as an offline root. They sign nothing any more, but existing
+// Package lostissuer holds the CAs that a restore could not recover, such as an adopted root. They sign nothing any more, but existing
 // certificates name the URLs of their certificates and CRLs, so the server continues to serve the last certificates and CRLs.
 package lostissuer
 

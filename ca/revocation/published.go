@@ -28,14 +28,15 @@ func NewPublisher(reg *ca.Registry, cfg ca.Config) *Publisher {
 // CRL returns the newest CRL of a shard, or its delta CRL, for a relying party. While the database is unavailable, that is the newest CRL
 // that this node knows.
 func (pub *Publisher) CRL(ctx context.Context, issuer string, shard uint64, delta bool) (*Published, error) {
-	// A CA that a restore could not bring back still has its last complete CRLs, unless an issuer has taken its place.
-	if keyless := pub.cfg.Keyless.Named(issuer); keyless != nil && !delta {
-		if last := keyless.Published[shard]; last != nil && !pub.registry.HasIssuer(issuer) {
-			return last, nil
+	newest, err := pub.findCRL(ctx, issuer, ca.CRLKey{Shard: shard, Delta: delta}, pub.cache.Serve)
+
+	// A CA whose key a restore did not bring back still has its last complete CRLs, until an issuer of that name signs its own.
+	if keyless := pub.cfg.Keyless.Named(issuer); keyless != nil && !delta && keyless.Published[shard] != nil {
+		if !pub.registry.HasIssuer(issuer) || refusal.Is(err, refusal.NotFound) {
+			return keyless.Published[shard], nil
 		}
 	}
-
-	return pub.findCRL(ctx, issuer, ca.CRLKey{Shard: shard, Delta: delta}, pub.cache.Serve)
+	return newest, err
 }
 
 // CurrentCRL is [Publisher.CRL] for copies that outlive the request, such as mirrors and the validation data of signatures. These must not

@@ -63,7 +63,7 @@ var arguments = map[string]string{
 	"key adopt":        "k --hsm alpha --label x", "key describe": "k --reason x", "key destroy": "k", "key disable": "k --reason x",
 	"key enable": "k --reason x", "key create": "k | k --officer ada --officer-key KEY", "key show": "k",
 	"key import": "k --session s --public-key PUB --blob WRAPPED", "key import-session": "--hsm alpha --out OUT",
-	"key attributes": "k", "key export": "k.v2 --to PUB | k --request ID --out OUT",
+	"key attributes": "k", "key confirm-backup": "k --reason x", "key export": "k.v2 --to PUB | k --request ID --out OUT",
 	"key rotate": "k", "key retire": "k --version 1", "key versions": "k",
 	"key repair": "k --hsm alpha", "hsm retire": "--reason x",
 	"ca adopt": "c --cert CERT --crl CRL", "ca revoke": "c --cause superseded", "ca rotate": "issuing", "ca drill": "issuing",

@@ -37,6 +37,10 @@ func putBackup(t *dbstore.Tx, p record.PutBackup, at *audit.StoredLeaf) error {
 	if err != nil {
 		return err
 	}
+	if p.Replaces {
+		return t.CAS("UPDATE hsm_backup SET way = ?, kek = ?, blob = ?, leaf = ? WHERE key_id = ? AND recipient = ?",
+			p.Way, string(kek), p.Blob, int64(at.Index), p.Key[:], p.Recipient)
+	}
 	_, err = t.Exec("INSERT INTO hsm_backup (key_id, recipient, way, kek, blob, leaf) VALUES (?, ?, ?, ?, ?, ?)",
 		p.Key[:], p.Recipient, p.Way, string(kek), p.Blob, int64(at.Index))
 	return err

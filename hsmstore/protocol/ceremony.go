@@ -70,7 +70,8 @@ type KeyObject struct {
 	Subject    []byte            `json:"subject,omitempty"`
 	SPKI       []byte            `json:"spki,omitempty"`
 	Replicable bool              `json:"replicable"`
-	Act        string            `json:"act"` // the act that allows its generation
+	Backup     *LockedBackup     `json:"backup,omitempty"` // of a copy to an offline HSM: the source has the key only in this backup
+	Act        string            `json:"act"`              // the act that allows its generation
 }
 
 // Label returns the key's CKA_LABEL.

@@ -69,7 +69,7 @@ func (e Export) Check() (modulus []byte, err error) {
 	case !ofCA && !slices.Contains(userPurposes, e.Key.Purpose):
 		return nil, fmt.Errorf("name: key %s is for %s and never leaves the HSMs", e.Key.Name, e.Key.Purpose)
 	case e.Key.Algorithm == keyalg.Ed25519:
-		return nil, errors.New("name: modules do not wrap Ed25519 keys")
+		return nil, errors.New("name: Ed25519 keys cannot be exported")
 	case e.Mechanism != ImportRSAAES && e.Mechanism != ImportRSAOAEP:
 		return nil, fmt.Errorf("mechanism: %.40q is unknown; allowed: %s, %s", e.Mechanism, ImportRSAAES, ImportRSAOAEP)
 	case e.Mechanism == ImportRSAOAEP && !symmetric: // PKCS#11 v2.40 §2.1.8

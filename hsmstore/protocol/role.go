@@ -12,7 +12,7 @@ const (
 	RoleAll Role = ""
 	// RoleCheckpoint holds only its own checkpoint and probe keys, so that the audit log's signer has another PIN than the CA's keys.
 	RoleCheckpoint Role = "checkpoint"
-	// RoleOffline holds keys of issuers that are generated there and never leave. It signs only while officers have activated it.
+	// RoleOffline holds keys of issuers that leave it only for a locked backup. It signs only while officers have activated it.
 	RoleOffline Role = "offline"
 )
 

@@ -22,17 +22,23 @@ type PINOf string
 const (
 	PINOfSO   PINOf = ""     // its security officer's
 	PINOfUser PINOf = "user" // the user PIN of an offline HSM, which signs with it
+
+	// PINOfBackup is no token's PIN, but the key of a [LockedBlob]. It is split and combined in the same way, and never changes.
+	PINOfBackup PINOf = "backup"
 )
 
 // String names the PIN for messages.
 func (p PINOf) String() string {
-	if p == PINOfSO {
+	switch p {
+	case PINOfSO:
 		return "SO PIN"
+	case PINOfBackup:
+		return "backup key"
 	}
 	return "user PIN"
 }
 
-// Label provides domain separation between the two PINs.
+// Label provides domain separation between the PINs.
 func (p PINOf) Label() string {
 	if p == PINOfSO {
 		return "so"

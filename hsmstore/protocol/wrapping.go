@@ -159,6 +159,7 @@ type WrapTest struct {
 
 var testAlgorithms = map[uint]string{
 	keyalg.KeyTypeEC: "P-256", keyalg.KeyTypeRSA: "RSA-2048", keyalg.KeyTypeAES: keyalg.AES256, keyalg.KeyTypeGeneric: keyalg.HMAC256,
+	keyalg.KeyTypeEdwards: keyalg.Ed25519,
 }
 
 // TestAlgorithm returns the algorithm of the throwaway key that tests the copying of a key type between two devices. It is the

@@ -40,8 +40,11 @@ type PutRecipient struct{ RecipientRecord }
 type RecipientRemoved struct{ Name string }
 
 // PutBackup stores a wrapped key with its OpBackup entry. audit.ErrExists if the
-// recipient has the key.
-type PutBackup struct{ BackupRecord }
+// recipient has the key, unless Replaces is set.
+type PutBackup struct {
+	BackupRecord
+	Replaces bool `json:",omitzero"` // the recipient has a backup of the key that no longer counts
+}
 
 // RowChange marks the types as audit.RowChange; dbstore applies them.
 func (PutRecipient) RowChange()     {}

@@ -161,6 +161,8 @@ func (p *Plan) proveKeys(ctx context.Context, ledger audit.LedgerID, rows Rows) 
 		case k.State == record.KeyDestroyed, k.State == record.KeyUnproved, ownedByHSM(k), !p.losesAllCopies(k):
 		case at < 0:
 			p.notBack = append(p.notBack, fmt.Sprintf("key %s (%s): the backup HSM does not have it", k.Name, k.Purpose))
+		case protocol.IsLocked(blobs[at].Blob):
+			p.notBack = append(p.notBack, fmt.Sprintf("key %s (%s), until a new offline HSM is added", k.Name, k.Purpose))
 		default:
 			wrapped = append(wrapped, keybackup.Key{KeyRecord: k, Way: blobs[at].Way, KEK: blobs[at].KEK, Blob: blobs[at].Blob})
 		}

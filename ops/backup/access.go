@@ -234,6 +234,12 @@ func (m *Manifest) Lacks() []string {
 		}
 	}
 
+	for _, k := range m.WrappedKeys {
+		if k.Locked() {
+			out = append(out, audit.Text("key "+k.Name+", until a new offline HSM is added and the officers give their shares", 200))
+		}
+	}
+
 	_, lost := m.RestorableIssuers()
 	for _, name := range lost {
 		out = append(out, audit.Text("CA "+name+", which is revoked or whose key is not in the backup. Its last CRL is served "+

@@ -16,6 +16,11 @@ func (m *Manifest) holdsKey(name string) bool {
 	return slices.ContainsFunc(m.WrappedKeys, func(k hsmstore.BackupKey) bool { return k.Name == name })
 }
 
+// holdsOfflineKey reports whether a key stays in the backup until an offline HSM joins.
+func (m *Manifest) holdsOfflineKey(name string) bool {
+	return slices.ContainsFunc(m.WrappedKeys, func(k hsmstore.BackupKey) bool { return k.Name == name && k.Locked() })
+}
+
 // MissingIssuerKeys names the issuers' keys that the backup could hold, and does not.
 func (m *Manifest) MissingIssuerKeys() (out []string) {
 	for _, i := range m.RestoredIssuers {
@@ -26,7 +31,7 @@ func (m *Manifest) MissingIssuerKeys() (out []string) {
 	return out
 }
 
-// RestorableIssuers returns the issuers whose keys the backup holds, parents first, and the names of the others, such as an offline root.
+// RestorableIssuers returns the issuers whose keys the backup holds, parents first, and the names of the others.
 // An issuer below one of the others continues as if an external CA had signed it, unless it or a CA above it is revoked: nothing would
 // remember that.
 func (m *Manifest) RestorableIssuers() (issuers []adopt.RestoredIssuer, lost []string) {
@@ -83,16 +88,19 @@ func (m *Manifest) Stock() feature.Stock {
 
 	issuers, _ := m.RestorableIssuers()
 	for _, i := range issuers {
-		s.Issuers[i.Name] = ca.IssuerFacts{Name: i.Name, Key: i.KeyName, Top: i.Parent == i.Name, Adopted: i.Adoption != nil}
+		s.Issuers[i.Name] = ca.IssuerFacts{
+			Name: i.Name, Key: i.KeyName, Top: i.Parent == i.Name, Adopted: i.Adoption != nil, Offline: m.holdsOfflineKey(i.KeyName),
+		}
 	}
 	return s
 }
 
-// KeylessAfterRestore returns the CAs that this restore cannot recover, then the CAs that earlier restores could not recover.
+// KeylessAfterRestore returns the CAs that can sign no CRL after this restore, for ever or until an offline HSM joins, and then the CAs
+// that earlier restores could not recover.
 func (m *Manifest) KeylessAfterRestore() (out []lostissuer.Record) {
 	_, lost := m.RestorableIssuers()
 	for _, i := range m.RestoredIssuers {
-		if slices.Contains(lost, i.Name) {
+		if slices.Contains(lost, i.Name) || m.holdsOfflineKey(i.KeyName) {
 			out = append(out, lostissuer.Record{Name: i.Name, Certificate: i.DER, CRLs: i.CRLs()})
 		}
 	}

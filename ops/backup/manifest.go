@@ -77,6 +77,7 @@ type manifestKey struct {
 	State         hsmstore.KeyState  `json:"state"`
 	CreationEntry uint64             `json:"birth"` // audit log entry
 	Description   string             `json:"description,omitempty"`
+	Pinned        bool               `json:"pinned,omitzero"` // HSMs that join get no copy
 	Way           int                `json:"way"`
 	Mechanism     string             `json:"mechanism"` // wrapping mechanism, human-readable
 	KEK           hsmstore.BackupKEK `json:"kek"`       // on the token
@@ -283,6 +284,7 @@ func (m *Manifest) decodeContents() error {
 			State:         k.State,
 			CreationEntry: k.CreationEntry,
 			Description:   k.Description,
+			Confined:      k.Pinned,
 			Way:           k.Way,
 			KEK:           k.KEK,
 			Blob:          k.Blob,

@@ -177,6 +177,7 @@ func (s *Service) manifest(ctx context.Context, name string) (out hsmapi.BackupM
 
 	for _, k := range keys {
 		m.addKey(k)
+		delete(m.LeftOut, k.Name) // it was wrapped before it lost its HSM
 	}
 	if err := s.Rows.write(ctx, &m); err != nil {
 		return out, err
@@ -248,6 +249,7 @@ func (m *Document) addKey(k hsmstore.BackupKey) {
 		State:         k.State,
 		CreationEntry: k.CreationEntry,
 		Description:   k.Description,
+		Pinned:        k.Confined,
 		Way:           k.Way,
 		Mechanism:     protocol.WayName(k.Way),
 		KEK:           k.KEK,

@@ -120,9 +120,14 @@ func (p *Parts) readRecipients(ctx context.Context, s *Stored) error {
 
 	s.ManifestsElsewhere = p.ManifestsElsewhere()
 	s.VendorBackups = map[string]bool{}
+	s.AwaitOfflineHSM = map[string]bool{}
 	for _, k := range p.HSM.Keys() {
 		if known.VendorBackups[k.ID] {
 			s.VendorBackups[k.Name] = true
+		}
+		if k.Lost() && k.Purpose == audit.PurposeIssuer {
+			locked, _ := p.HSM.Backups.FindLocked(ctx, k.KeyRecord) // without its token, the key is as lost as any other
+			s.AwaitOfflineHSM[k.Name] = locked != nil
 		}
 	}
 

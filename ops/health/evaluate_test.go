@@ -306,7 +306,6 @@ func TestJudge(t *testing.T) {
 		{"verification failed", func(f *facts) { f.Recipients[0].Failure = "no token" }, "backup-unverified far"},
 		{"backup HSM on the CA's disk", func(f *facts) { f.Recipients[0].SameDisk = true }, "backup-hsm-same-disk far"},
 		{"key that cannot be wrapped", func(f *facts) { f.LeftOut["release"] = "adopted" }, "vendor-backup-unconfirmed keys"},
-		{"first set not written yet", func(f *facts) { f.WantsSets, f.Sets = true, []sets.State{{Name: "osaka"}} }, "backup-pending backup"},
 		{"manifest a month old", func(f *facts) { f.Recipients[0].Manifest.At = f.Now.Add(-31 * day) }, "backup-old far"},
 		{"daily manifest missing", func(f *facts) { f.Recipients[0].Daily, f.Uptime = true, time.Hour }, "backup-old far"},
 		{"daily manifest fails", func(f *facts) {

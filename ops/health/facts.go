@@ -102,6 +102,7 @@ type Stored struct {
 	QuotasFree      time.Time              // the end of the hour for which they were read
 	Recipients      []Recipient            // recipients that are not removed
 	LeftOut         map[string]string      // keys that no backup can hold, and why
+	AwaitOfflineHSM map[string]bool        // the keys without an HSM that a new offline HSM would take over from their backups
 	VendorBackups   map[string]bool        // the keys whose backup by the vendor was confirmed
 	FirstBackup     bool                   // a development server is making its first backup
 	ServiceAccounts []admin.ServiceAccount // all credentials that are not revoked

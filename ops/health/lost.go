@@ -22,6 +22,10 @@ func (e *evaluation) lostKeyRemedy(k *hsmstore.KeyInfo) phrase.Phrase {
 
 // lostIssuerRemedy returns the next step for an issuer whose key is lost. CAs are replaced from the top down.
 func (e *evaluation) lostIssuerRemedy(i *Issuer) phrase.Phrase {
+	if e.AwaitOfflineHSM[i.Key] {
+		return phrase.Of("Add a new offline HSM, which takes the key over from its backup: %s", "chancery hsm add NAME")
+	}
+
 	for _, up := range e.chainOf(i) {
 		if up.Lost && up.Successor == "" {
 			i = up

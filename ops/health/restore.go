@@ -46,6 +46,10 @@ var (
 		Name: "vendor-backup-unconfirmed", Job: healthcheck.Restore, Event: event.BackupIncomplete, NotificationSubject: "vendor's backup",
 	}
 
+	// OfflineKeyWaits reports that a restore has left the key of an offline root in its backup. The root signs no CRL until a new offline
+	// HSM has taken the key over. See docs/certificates/authorities.md.
+	OfflineKeyWaits = &healthcheck.Kind{Name: "offline-key-in-backup", Job: healthcheck.Restore, Event: event.BackupIncomplete}
+
 	// NotRestorable reports that no complete backup is known yet, for example while the first one is being written. See
 	// docs/operating/backup.md.
 	NotRestorable = &healthcheck.Kind{Name: "backup-pending", Job: healthcheck.Restore}
@@ -79,6 +83,15 @@ func (e backupChecks) restore() {
 			Kind: NoBackup, Severity: healthcheck.Warning, Subject: "backup", Remedy: e.backupRemedy(),
 			Text: phrase.Of("There is no backup, so these keys would be lost with the HSMs: %s", someOf(unsaved)),
 		})
+	}
+
+	for n := range e.Issuers {
+		if i := &e.Issuers[n]; e.AwaitOfflineHSM[i.Key] && !e.abandoned(i) {
+			e.add(healthcheck.Finding{
+				Kind: OfflineKeyWaits, Severity: healthcheck.Warning, Subject: i.Name, Remedy: e.lostIssuerRemedy(i),
+				Text: phrase.Of("The key of %s is only in its backup, so that CA signs no CRL", i.Name),
+			})
+		}
 	}
 
 	ready := e.Readiness()

@@ -194,11 +194,7 @@ func IsUnchanged(err error) bool { return errors.As(err, new(unchangedError)) }
 // BackupAdvice says how a version that waits for its backup comes into use, if there is one.
 func (k Key) BackupAdvice() phrase.Phrase {
 	for _, v := range slices.Backward(k.Versions) {
-		switch {
-		case v.State != NeedsBackup:
-		case len(v.Confined) > 0:
-			return phrase.Of("No backup manifest can have a version on named HSMs, so its policy needs vendor_backup: true")
-		default:
+		if v.State == NeedsBackup {
 			return phrase.Of("Version %d of %s encrypts nothing until a backup manifest has it. "+
 				"Write one with chancery hsm backup NAME --out DIR, or under Backups in the console", v.Number, k.Name)
 		}
@@ -336,21 +332,16 @@ func (p Rotation) Describe(purposes feature.Purposes) (out []phrase.Phrase) {
 	if len(p.HSMs) > 0 && len(p.Generate) > 0 {
 		out = append(out, phrase.Of("New versions exist only on these HSMs: %s", strings.Join(p.HSMs, ", ")))
 		if p.Purpose != audit.PurposeEncryption.String() {
-			out = append(out, phrase.Of("They have no backup. Later rotations keep these HSMs, unless they are requested with --all-hsms"))
+			out = append(out, phrase.Of("Later rotations keep these HSMs, unless they are requested with --all-hsms"))
 		}
 	}
 
 	if p.Options.AllHSMs {
-		out = append(out, phrase.Of("New versions are copied to all HSMs and wrapped for the backup HSMs"))
+		out = append(out, phrase.Of("New versions are copied to all HSMs"))
 	}
 
-	if p.Purpose == audit.PurposeEncryption.String() {
-		if len(p.HSMs) > 0 {
-			return append(out, phrase.Of("No backup manifest can have a version on named HSMs, so its policy needs vendor_backup: true"))
-		}
-		if len(p.Generate) > 0 {
-			out = append(out, phrase.Of("A new version encrypts only once a backup manifest has it"))
-		}
+	if p.Purpose == audit.PurposeEncryption.String() && len(p.Generate) > 0 {
+		out = append(out, phrase.Of("A new version encrypts only once a backup manifest has it"))
 	}
 
 	return append(out, purposes.Named(p.Purpose).IfRotated...)

@@ -57,7 +57,7 @@ func TestNamedHSMsCarryOverUntilAllAreAskedFor(t *testing.T) {
 	k := keys.Key{Name: "release", Purpose: "code", Algorithm: "P-256", Current: 1}
 	k.Versions = []keys.Version{{Number: 1, State: keys.Current, Confined: []string{"alpha"}}}
 
-	for all, want := range map[bool]string{false: "They have no backup", true: "copied to all HSMs"} {
+	for all, want := range map[bool]string{false: "Later rotations keep these HSMs", true: "copied to all HSMs"} {
 		p, err := k.Plan(purposes, keys.Options{Now: true, AllHSMs: all})
 		if err != nil {
 			t.Fatalf("Plan with AllHSMs %t: %v", all, err)

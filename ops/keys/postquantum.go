@@ -27,8 +27,22 @@ func PassedOver(action string, parameters []byte, cluster hsmapi.HSMList) (out [
 	return out
 }
 
+// NewKeyIn describes the key that a request generates or imports; its Algorithm is "" if there is none.
+func NewKeyIn(action string, parameters []byte) hsmstore.KeySpec {
+	key := newKeyIn(action, parameters)
+	spec := hsmstore.KeySpec{Purpose: audit.PurposeIssuer, Algorithm: key.Algorithm} // the requests for CAs name no purpose
+	if purpose, err := audit.ParsePurpose(key.Purpose); err == nil {
+		spec.Purpose = purpose
+	}
+	if len(key.HSMs) > 0 {
+		spec.HSMs = key.HSMs
+	}
+	return spec
+}
+
 // newKey holds what the parameters of several actions have in common.
 type newKey struct {
+	Purpose   string   `json:"purpose"`
 	Algorithm string   `json:"algorithm"`
 	HSMs      []string `json:"members"`
 }

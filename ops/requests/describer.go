@@ -38,6 +38,8 @@ type Sources struct {
 	InUse       func(ctx context.Context, issuer string) (certificates int, err error)
 	HSMs        func() []hsmstore.HSMStatus
 	Recipients  func(context.Context) ([]hsmstore.RecipientRecord, error)
+	// WhyNoBackup is [hsmstore.Lifecycle.WhyNoBackup]; it may be nil.
+	WhyNoBackup func(context.Context, hsmstore.KeySpec) string
 	// Plan is [Policies.Plan].
 	Plan func(ctx context.Context, by admin.Principal, changes []policy.Change) (warnings []phrase.Phrase, err error)
 	// Approvers returns the keys whose policies name each person as an approver.
@@ -102,7 +104,7 @@ func (d *Describer) Assess(ctx context.Context, v request.Viewer, action string,
 	a, assessErr := assess(ctx, v, parameters)
 	rivals, rivalsErr := d.rivals(ctx, v, action, parameters)
 	a.Figures = append(a.Figures, rivals...)
-	a.Warnings = append(d.hsmsWithoutCopy(v, action, parameters), a.Warnings...)
+	a.Warnings = slices.Concat(d.hsmsWithoutCopy(v, action, parameters), d.withoutBackup(ctx, v, action, parameters), a.Warnings)
 
 	if err := errors.Join(assessErr, rivalsErr); err != nil {
 		d.Log.Warn("a request is shown without its full assessment", "action", action, "err", err)
@@ -155,4 +157,37 @@ func (d *Describer) hsmsWithoutCopy(v request.Viewer, action string, parameters 
 		cluster.HSMs = append(cluster.HSMs, hsmapi.HSM{Name: m.Name, Role: m.Role, Profile: m.Profile})
 	}
 	return keys.PassedOver(action, parameters, cluster)
+}
+
+// withoutBackup warns of a new key that no backup HSM could hold.
+func (d *Describer) withoutBackup(ctx context.Context, v request.Viewer, action string, parameters []byte) []phrase.Phrase {
+	if v.Decided || d.WhyNoBackup == nil {
+		return nil
+	}
+
+	specs := []hsmstore.KeySpec{keys.NewKeyIn(action, parameters)}
+	if action == admin.ConnectProgram {
+		effect, _ := d.declared.Effect(action, parameters) // the description reports parameters that cannot be read
+		for _, k := range effect.Keys {
+			specs = append(specs, hsmstore.KeySpec{Purpose: k.Purpose, Algorithm: k.Algorithm})
+		}
+	}
+
+	why := ""
+	if action == admin.AdoptKey {
+		why = "it was adopted: its maker has it"
+	}
+	for _, spec := range specs {
+		if why == "" && spec.Algorithm != "" {
+			why = d.WhyNoBackup(ctx, spec)
+		}
+	}
+
+	if why == "" {
+		return nil
+	}
+	return []phrase.Phrase{
+		phrase.Of("No backup HSM can hold the new key (%s). Without a backup by the HSM's vendor, it is lost with its HSM",
+			phrase.Message(why)),
+	}
 }

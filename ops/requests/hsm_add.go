@@ -43,7 +43,7 @@ func describeHSMAddition(p admin.HSMParameters) request.Description {
 			phrase.Of("All keys are copied to it, except keys restricted to other HSMs. Anyone with its PIN can use the copied keys."))
 	case hsmstore.RoleOffline:
 		return request.Reversible(phrase.Of("add the offline HSM %s", p.Name),
-			phrase.Of("It stores only keys created on it, and signs only while activated."))
+			phrase.Of("It signs only while activated. It stores keys created on it, and the backed-up keys of lost offline HSMs."))
 	}
 	return request.Reversible(phrase.Of("add the HSM %s", p.Name),
 		phrase.Of("It stores only keys for its role (%s). Anyone with its PIN can use them.", p.Role))

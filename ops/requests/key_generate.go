@@ -54,7 +54,7 @@ func keySpecs(purposes feature.Purposes, p admin.KeyParameters) (specs []hsmstor
 func describeGeneration(p admin.KeyParameters) request.Description {
 	where := phrase.Of("The key is generated in the HSMs and never leaves them unencrypted.")
 	if len(p.HSMs) > 0 {
-		where = phrase.Of("The key is stored only on %s and is not copied to a backup HSM.", phrase.List(p.HSMs))
+		where = phrase.Of("The key is used only on %s and is not copied to other HSMs.", phrase.List(p.HSMs))
 	}
 
 	d := request.Reversible(phrase.Of("create %s", keyCalled(p.Name, p.Purpose)), where)
@@ -69,17 +69,7 @@ func describeGeneration(p admin.KeyParameters) request.Description {
 		request.Fact("Subject", p.Subject.String()),
 	}
 	timestampKey(p.WithTimestampKey).describe(&d)
-	d.Notes = warnOfVendorBackup(p)
 	return d
-}
-
-func warnOfVendorBackup(p admin.KeyParameters) []request.Row {
-	if !p.NeedsVendorBackup() {
-		return nil
-	}
-	return []request.Row{
-		request.Warning("no backup manifest can have a key with named HSMs, so it encrypts only if its policy has vendor_backup: true"),
-	}
 }
 
 // CheckGenerate refuses a key that could not be generated, before any officer is asked.

@@ -49,7 +49,6 @@ func describeKeyRotation(purposes feature.Purposes, p keys.Rotation) request.Des
 	d.Rows = append(keyRows(p.Name, p.Purpose), request.Fact("Algorithm", keys.DisplayAlgorithm(p.Purpose, p.Algorithm)))
 
 	d.Notes = request.Warnings(p.Describe(purposes)...)
-	d.Notes = append(d.Notes, warnOfVendorBackup(admin.KeyParameters{Purpose: p.Purpose, HSMs: p.Options.HSMs})...)
 	return d
 }
 

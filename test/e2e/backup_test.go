@@ -109,9 +109,11 @@ func TestBackupAndRestore(whole *testing.T) {
 		cli.Run(0, "cert", "revoke", "0x"+affected.Serial, "--cause", "keyCompromise", "--since", "2026-02-01")
 		held = must1(s.Issue(client, adminToken, "held.example"))
 		cli.Run(0, "cert", "hold", held.Serial)
+		configure(s, "native", "    replication: native\n")
+		s.Decided("hsm", "add", "native")
 		for _, step := range []string{ // no backup holds the key of this root
-			"root: {name: unsaved, subject: {CN: Unsaved}, members: [alpha]}",
-			"intermediate: {name: below, issuer: unsaved, subject: {CN: Below}}",
+			"root: {name: unsaved, subject: {CN: Unsaved}, members: [native]}",
+			"intermediate: {name: below, issuer: unsaved, subject: {CN: Below}, members: [alpha, beta]}",
 		} {
 			s.Approve(s.Waiting("ceremony", "run", s.TempFile("ca.yaml", "ceremony: Unsaved\nsteps:\n- "+step+"\n")))
 		}

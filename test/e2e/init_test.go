@@ -376,6 +376,7 @@ func TestInitHandsThePINsToTheOfficers(t *testing.T) {
 	out := p.local(0, args...)
 	expect.Contains(t, "init", out, "Key root      P-384 on vault\n")
 	expect.Contains(t, "init", out, "split among the officers for alpha, beta, vault\n")
+	expect.Contains(t, "init", out, "Backup HSM    far, tested with 4 keys\n")
 	expect.Lacks(t, "init", out, "a second HSM")
 	vault := must1(statelog.Read(p.path("journal/hsm-vault.journal.mandates")))
 	expect.Equal(t, "whether ceremonies on the offline HSM need a signed approval", vault.Sealed, true)
@@ -402,4 +403,89 @@ func TestInitHandsThePINsToTheOfficers(t *testing.T) {
 
 	p.S.Stop()
 	expect.Equal(t, "the grants of officers", p.verify(), 0)
+}
+
+// The status promises a restore only from evidence, which a restart does not erase.
+func TestRestoreIsPromisedOnlyWhenItWouldWork(whole *testing.T) {
+	tier.Real(whole)
+	whole.Parallel()
+	p := newFounded(whole)
+	t := story.Of(whole)
+	p.T = t
+
+	stated := string(must1(os.ReadFile(p.Config)))
+	unstated := strings.ReplaceAll(stated, "      copied_elsewhere: true\n", "")
+	tokens := tokenFolder.FindStringSubmatch(p.tokens["far"])[1] + "/tokens"
+	expectStatus := func(restorable bool, text string) {
+		t.Helper()
+		out := p.asAda(0, "status", "--json")
+		expect.Contains(t, "the status", out, fmt.Sprintf(`"restorable": %t`, restorable))
+		expect.Contains(t, "the status", out, text)
+	}
+	restart := func() {
+		p.S.Stop()
+		p.S = p.Serve()
+	}
+
+	t.Step("a software token on the CA's disk is no backup", func() {
+		p.Write("chancery.yaml", unstated)
+		expect.Contains(t, "init", p.Init(p.safeInit()...), "a backup of its keys on another disk")
+		p.S = p.Serve()
+		p.Write("root.pem", program.Must(t, nil, "curl", "-s", "http://"+p.HTTP+"/roots.pem"))
+		expectStatus(false, "backup-hsm-same-disk")
+	})
+
+	t.Step("a token in its safe is one", func() {
+		program.Must(t, nil, "mv", tokens, tokens+".safe")
+		program.Must(t, nil, "mkdir", tokens)
+		restart()
+		expectStatus(true, "could be restored from far")
+		program.Must(t, nil, "mv", "-T", tokens+".safe", tokens)
+	})
+
+	t.Step("so is a token that is copied elsewhere", func() {
+		p.Write("chancery.yaml", stated)
+		restart()
+		expectStatus(true, "could be restored from far")
+	})
+
+	t.Step("a key that cannot be wrapped needs the vendor's backup", func() {
+		conf := []string{"SOFTHSM2_CONF=" + tokenFolder.FindStringSubmatch(p.tokens["alpha"])[1] + "/softhsm2.conf"}
+		program.Must(t, conf, "pkcs11-tool", "--module", site.SoftHSMModule, "--token-label", "alpha", "--login", "--pin", "user-4711",
+			"--keypairgen", "--key-type", "EC:prime256v1", "--label", "old", "--id", "0badc0de", "--usage-sign")
+		adopt := []string{"key", "adopt", "old", "--hsm", "alpha", "--label", "old", "--purpose", "digest", "--algorithm", "P-256"}
+		var report struct{ Weak []string }
+		expect.ErrorIs(t, "the dry run", json.Unmarshal([]byte(p.asAda(0, append(adopt, "--dry-run", "--json")...)), &report), nil)
+
+		asked := p.as("alice", 5, append(adopt, "--accept", strings.Join(report.Weak, ","))...)
+		id := regexp.MustCompile(`\b[0-9a-f]{16}\b`).FindString(asked)
+		expect.Contains(t, "the request", p.asAda(0, "approve", "show", id), "No backup HSM can hold the new key")
+		p.Approve(id)
+		expectStatus(false, "chancery key confirm-backup old")
+
+		expect.Contains(t, "another key", p.as("alice", 1, "key", "confirm-backup", "root", "--reason", "tape 7"), "needs no backup by")
+		p.as("alice", 0, "key", "confirm-backup", "old", "--reason", "tape 7")
+		restart()
+		expectStatus(true, "in their vendor's backup: old")
+	})
+
+	t.Step("a failed verification outlasts a restart, also with the token in its safe", func() {
+		program.Must(t, nil, "cp", "-a", tokens, tokens+".whole")
+		for _, object := range must1(filepath.Glob(tokens + "/*/*-*.object")) {
+			expect.ErrorIs(t, "wiping the token", os.Remove(object), nil)
+		}
+		verify := []string{"hsm", "backup", "far", "--verify", "--out", p.path("later")}
+		p.as("alice", 1, verify...)
+
+		program.Must(t, nil, "mv", tokens, tokens+".wiped")
+		program.Must(t, nil, "mkdir", tokens)
+		restart()
+		expectStatus(false, "backup-unverified")
+
+		program.Must(t, nil, "mv", "-T", tokens+".whole", tokens)
+		p.as("alice", 0, verify...)
+		expectStatus(true, "could be restored from far")
+		p.S.Stop()
+		p.verify()
+	})
 }

@@ -193,11 +193,17 @@ func TestP12ReplaceHSMs(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()
 	p := newPast(t, "", 1)
+	p.Decided("key", "create", "pinned", "--purpose", "digest", "--algorithm", "P-256", "--hsm", "alpha")
+	p.happen(p.rotation, p.signingKey, p.decryptKey, p.denial, p.machineRevoked(), p.accountDeactivated(), p.joining, p.disabling(),
+		p.compromise(), p.responder, p.listedAndGood, p.ordersAgain)
+
+	// These two keys get no backup.
+	p.Decided("hsm", "backup", "far", "--remove")
 	p.Decided("key", "create", "confined", "--purpose", "digest", "--algorithm", "P-256", "--hsm", "alpha")
 	p.Approve(p.Waiting("ceremony", "run", p.TempFile("local.yaml",
 		"ceremony: Local\nsteps:\n- intermediate: {name: local, issuer: root, subject: {CN: Local}, members: [beta]}\n")))
-	p.happen(p.rotation, p.signingKey, p.decryptKey, p.denial, p.machineRevoked(), p.accountDeactivated(), p.joining, p.disabling(),
-		p.compromise(), p.responder, p.listedAndGood, p.ordersAgain)
+	p.Decided("hsm", "backup", "far", "--designate")
+
 	key := newECDSA(t)
 	under, err := p.issueUnder("local", key)
 	p.Check(err)
@@ -229,6 +235,7 @@ func TestP12ReplaceHSMs(t *testing.T) {
 	if out := p.Command(0, "approve", "show", joining); strings.Contains(out, "Warning") {
 		t.Errorf("the key of the replacement must prove a request:\n%s", out)
 	}
+	p.says(0, "key show pinned --json", `"members": \[\s*"far"\s*\]`)
 	p.Decided("hsm", "backup", "near", "--designate")
 	p.Decided("hsm", "backup", "near")
 	p.Command(0, "hsm", "check")
@@ -424,11 +431,8 @@ func TestP12RemediesOfALostRoot(t *testing.T) {
 	p.KMS = site.NewKMS(t, "", "hsm:\n  backups:\n"+p.token)
 	p.Decided("hsm", "backup", "far", "--designate")
 	p.Generate("orders", "sealing", "HMAC-256")
-	id := p.Asked("key", "rotate", "orders", "--hsm", "alpha")
-	p.says(0, "approve show "+id, "warning .*vendor_backup")
-
-	p.Approve(id)
-	p.statusComes(0, func(out string) bool { return strings.Contains(out, "vendor_backup: true") })
+	p.Decided("hsm", "backup", "far", "--remove")
+	p.Decided("key", "rotate", "orders")
 	policies := t.TempDir()
 	p.Check(os.Mkdir(policies+"/sealing", 0o700))
 	p.Check(os.WriteFile(policies+"/sealing/orders.yaml", []byte("vendor_backup: true\n"), 0o600))

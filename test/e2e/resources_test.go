@@ -91,12 +91,12 @@ func (p *past) keyThings() []thing {
 	late := "" // a file under a tenant key
 	p.PutInForce(map[string]string{"profiles/brief": `{"certifies": ["issuers"], "keys": ["P-256"], "validity": "400d",
 		"key_usage": ["keyCertSign", "cRLSign"], "path_len": 0}`})
-	p.Approve(p.Waiting("ceremony", "run", // no backup holds its key
-		p.TempFile("root.yaml", "ceremony: Things\nsteps:\n- root: {name: unsaved, subject: {CN: Unsaved}, members: [alpha]}\n")))
+	p.Approve(p.Waiting("ceremony", "run",
+		p.TempFile("root.yaml", "ceremony: Things\nsteps:\n- root: {name: pinned, subject: {CN: Pinned}, members: [alpha]}\n")))
 	return []thing{{
 		kind: "CA", covers: []string{"CAs", "issuer", "server"},
 		create: func(name string) {
-			p.Approve(p.Waiting(p.ceremonyOf("ca-"+name, "unsaved")...))
+			p.Approve(p.Waiting(p.ceremonyOf("ca-"+name, "pinned")...))
 			p.PutInForce(map[string]string{"profiles/by-" + name: profileOf(`, "issuers": ["ca-` + name + `"]`)})
 		},
 		works:  func(on *site.KMS, name string) error { return issues(on, "by-"+name) },

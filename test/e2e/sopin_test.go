@@ -47,7 +47,7 @@ func TestRequestsWaitForSOPINs(whole *testing.T) {
 
 		for line, want := range map[string]string{
 			"key create all --purpose sealing":                        "alpha beta far",
-			"key create one --purpose sealing --hsm beta":             "",
+			"key create one --purpose sealing --hsm beta":             "beta far",
 			"key repair spare --hsm beta":                             "alpha beta",
 			"key export spare --to " + filepath.Join(dir, "wrap.pem"): "alpha",
 			"ca rotate issuing":                                       "alpha beta far",

@@ -229,7 +229,7 @@ func (c *cluster) create() clients.CA {
 		c.hsms[name] = hsmfault.New(c.t, c.controlFile(name))
 		text += c.newToken(name, module, strings.Replace(c.hsms[name].Env()[0], "=", ": ", 1))
 	}
-	text += "  backups:\n" + c.newToken(backupHSM, site.SoftHSMModule, "")
+	text += "  backups:\n" + c.newToken(backupHSM, site.SoftHSMModule, "") + "      copied_elsewhere: true\n"
 	c.check(os.Mkdir(first.Dir, 0o700))
 	c.check(os.WriteFile(filepath.Join(first.Dir, "chancery.yaml"), []byte(text), 0o600))
 

@@ -80,7 +80,7 @@ func actsOf(l *leaf.Leaf) []act {
 
 	// with a role joining is a different act
 	joins := act{words: []string{"add-member", member, serial}, once: l.Op == leaf.OpHSMAdd, whole: true}
-	if role := l.Text(leaf.TagRole); role != "" && joins.once {
+	if role := l.Text(leaf.TagRole); role != "" {
 		joins.words = append(joins.words, role)
 	}
 

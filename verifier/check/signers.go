@@ -153,7 +153,7 @@ const (
 )
 
 // checkRole enforces an HSM's role: a token of role checkpoint has no other keys, before it joins and after; a token of role offline has
-// only the keys of issuers that were generated there, and they stay there.
+// only the keys of issuers that were generated there or on another such token, and no other token gets them.
 func (s *State) checkRole(index uint64, l *leaf.Leaf) error {
 	token, role := l.Text(leaf.TagSerialNumber), l.Text(leaf.TagRole)
 	switch l.Op {
@@ -173,10 +173,16 @@ func (s *State) checkRole(index uint64, l *leaf.Leaf) error {
 			return nil
 		}
 
+		if l.Op == leaf.OpRestore && role == "offline" { // the key stays in its backup, so no token gets it yet
+			s.Offline[key] = true
+			return nil
+		}
+
 		s.Others[token] = true
+		takesOver := l.Op == leaf.OpKeyReplicate && role == "offline" && s.Offline[key]
 		generated := l.Op == leaf.OpKeyGenerate || l.Op == leaf.OpKeyAdopt
 		switch role := s.Roles[token]; {
-		case role == "offline" && purpose == purposeIssuer && generated:
+		case role == "offline" && purpose == purposeIssuer && (generated || takesOver):
 			s.Offline[key] = true
 		case role != "":
 			return bad(index, "token %.50q has the role %.20s and gets another key", token, role)

@@ -157,6 +157,9 @@ func (k *key) arrive(l *leaf.Leaf) {
 
 func (k *key) addCopy(e check.Entry) {
 	name := e.Leaf.Text(leaf.TagMember)
+	if name == "" { // a restore has left an offline key in its backup
+		return
+	}
 	k.hsms[name] = true
 	k.copies = append(k.copies, keyCopy{name, e.Index})
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"chancery/hsmstore"
+	"chancery/ops/health"
 	. "chancery/test/kit/consoletest"
 )
 
@@ -36,6 +37,32 @@ func TestCouldWeRestore(t *testing.T) {
 	if page := Has(t, v.Get("/console/backups"), 200, "Yes, from far"); strings.Contains(page, "No up-to-date manifest") {
 		t.Error("the page still misses a manifest")
 	}
+}
+
+func TestEveryScreenAgreesOnWhatCanBeRestored(t *testing.T) {
+	f := Busy(t)
+	v := f.As(t, "bob")
+	const copies = "/console/keys/release-signing/copies"
+	f.Backup.Missing = nil
+	Has(t, v.Get(copies), 200, "not yet listed in a manifest")
+
+	f.Backup.Manifest = health.Entry{Index: 11, At: Start}
+	Has(t, v.Get(copies), 200, "Can be restored from the backup HSM")
+
+	f.Backup.Failure = "no KEK"
+	Has(t, v.Get(copies), 200, "Verification failed")
+	Has(t, v.Get("/console/"), 200, "Incomplete")
+	if page := Has(t, v.Get("/console/backups"), 200, "Verification failed"); strings.Contains(page, "data-manifest") {
+		t.Error("the page offers a manifest for a backup HSM that fails")
+	}
+
+	f.Backup.Failure = ""
+	f.LeftOut = map[string]string{"release-signing": "it was adopted: its maker has it"}
+	Has(t, v.Get(copies), 200, "Needs vendor backup")
+	Has(t, v.Get("/console/backups"), 200, `action="/console/backups/release-signing/confirm"`)
+	v.Post("/console/backups/release-signing/confirm", "form_token", f.FormTokenOf(v))
+	Has(t, v.Get(copies), 200, "Backed up by the vendor")
+	Has(t, v.Get("/console/backups"), 200, "Yes, from far", "backup was confirmed")
 }
 
 func TestButtonsSayOnThePageWhatIsMissing(t *testing.T) {

@@ -124,7 +124,8 @@ func (s *servingCA) describer() *requests.Describer {
 		Certificate: s.authority.Inventory.Certificate, Report: s.authority.Archive.Report,
 		Accounts: s.serviceAccounts.List, UserLists: s.approvals.UserLists, Requests: s.approvals.List,
 		Issuers: s.authority.Registry.Issuers, InUse: s.drill.InUse, HSMs: s.hsm.HSMs, Recipients: s.hsm.Backups.Recipients,
-		Log: s.log,
+		WhyNoBackup: s.hsm.Lifecycle.WhyNoBackup,
+		Log:         s.log,
 		Approvers: func(ctx context.Context) (map[string][]string, error) {
 			set, err := s.policies.InForce(ctx)
 			if err != nil {

@@ -80,7 +80,7 @@ func (s *storage) genesis(ctx context.Context, f Founding) (*openCA, error) {
 		}
 	}
 
-	if err := s.hsm.Bootstrap.BackUp(ctx, g, p.recipients, p.onlineKeys()); err != nil {
+	if err := s.hsm.Bootstrap.BackUp(ctx, g, p.recipients, p.keys); err != nil {
 		return nil, fmt.Errorf("genesis: %w", err)
 	}
 

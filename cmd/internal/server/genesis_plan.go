@@ -153,7 +153,7 @@ func firstPolicies(organization ca.Organization, names ca.NameLimits) (changes [
 	return changes, nil
 }
 
-// onlineKeys returns the keys that are generated before entry 0, and backed up.
+// onlineKeys returns the keys that are generated before entry 0.
 func (p *genesisPlan) onlineKeys() []hsmstore.KeySpec {
 	isOffline := func(k hsmstore.KeySpec) bool { return p.offline != nil && k.Name == config.RootName }
 	return slices.DeleteFunc(slices.Clone(p.keys), isOffline)

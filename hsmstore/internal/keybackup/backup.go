@@ -21,7 +21,8 @@ import (
 
 // MissingBackups names the keys that a recipient should have and does not.
 func (s *Service) MissingBackups(ctx context.Context, name string) ([]string, error) {
-	if _, err := s.recipient(ctx, name); err != nil {
+	rec, err := s.recipient(ctx, name)
+	if err != nil {
 		return nil, err
 	}
 
@@ -33,12 +34,45 @@ func (s *Service) MissingBackups(ctx context.Context, name string) ([]string, er
 	has := blobsByKey(blobs)
 	var out []string
 	for _, k := range s.toBackUp() {
-		if _, ok := has[k.ID]; !ok {
+		b, wrapped := has[k.ID]
+		if !wrapped && DependsOnDevice(k.Algorithm, k.Confined) {
+			s.learnProfile(ctx, rec)
+		}
+
+		current, err := s.isCurrent(ctx, b.Blob)
+		if err != nil {
+			return nil, err
+		}
+		if (!wrapped || !current) && s.WhyNotHeld(k.Algorithm, k.Confined) == "" {
 			out = append(out, k.Name)
 		}
 	}
 
 	return out, nil
+}
+
+// sourcesOf returns an HSM that can wrap each of the keys. It leaves out the keys of an inactive offline HSM, so that these do not hold up
+// the backup of other keys; if there are no others, that is an error.
+func (s *Service) sourcesOf(keys []string) (map[string]HSM, error) {
+	sources := map[string]HSM{}
+	var inactive error
+	for _, key := range keys {
+		from, up := s.cfg.Cluster.WrappingSource(key)
+		switch {
+		case up:
+			sources[key] = from
+		case from.Role == protocol.RoleOffline:
+			inactive = phrase.Errorf("%w: the backup of key %s needs its offline HSM: chancery hsm activate %s --reason TEXT",
+				protocol.ErrUnavailable, key, from.Name)
+		default:
+			return nil, phrase.Errorf("%w: no HSM that can wrap key %s is up", protocol.ErrUnavailable, key)
+		}
+	}
+
+	if len(sources) == 0 {
+		return nil, inactive
+	}
+	return sources, nil
 }
 
 // Backup wraps every key that a recipient should have and does not, and returns their names. Each blob passes a key proof on the recipient
@@ -69,17 +103,23 @@ func (s *Service) Backup(ctx context.Context, grant *admin.Grant, name string) (
 	defer r.Proc.End()
 
 	// A source is found for every key before any is wrapped, so an HSM that is down stops the backup before it begins.
+	missing := slices.DeleteFunc(s.toBackUp(), func(k record.KeyRecord) bool { return r.Has[k.ID] })
+	var missingNames []string
+	for _, k := range missing {
+		missingNames = append(missingNames, k.Name)
+	}
+	sourceOf, err := s.sourcesOf(missingNames)
+	if err != nil {
+		return nil, err
+	}
+
 	sources := map[string]HSM{}
 	keys := map[string][]protocol.KeyObject{} // by source
 	names := []string{}
-	for _, k := range s.toBackUp() {
-		if r.Has[k.ID] {
-			continue
-		}
-
-		from, ok := s.cfg.Cluster.WrappingSource(k.Name)
+	for _, k := range missing {
+		from, ok := sourceOf[k.Name]
 		if !ok {
-			return nil, phrase.Errorf("%w: no HSM that can wrap key %s is up", protocol.ErrUnavailable, k.Name)
+			continue
 		}
 		sources[from.Name] = from
 		keys[from.Name] = append(keys[from.Name], k.Object())
@@ -130,6 +170,12 @@ func (s *Service) wrapTo(
 		}
 	}
 
+	if src.OfflineHSM != "" {
+		if err := s.lock(ctx, r, src.OfflineHSM, wrap); err != nil {
+			return err
+		}
+	}
+
 	// The blob is stored as a row, and the entry has its hash.
 	for _, w := range wrap {
 		var f audit.Fields
@@ -141,8 +187,9 @@ func (s *Service) wrapTo(
 		f.Hash(audit.TagSubject, sha256.Sum256(w.Blob))
 		f.Hash(audit.TagGrant, grant.Hash())
 
+		_, outdated := r.Has[w.Key.ID]
 		if _, err := s.cfg.Ledger.Append(ctx, audit.Event(audit.OpBackup, f), record.PutBackup{
-			Key: w.Key.ID, Recipient: r.Name, Way: w.Way, KEK: *w.KEK, Blob: w.Blob,
+			Key: w.Key.ID, Recipient: r.Name, Way: w.Way, KEK: *w.KEK, Blob: w.Blob, Replaces: outdated,
 		}); err != nil {
 			return fmt.Errorf("recording the backup of key %s: %w", w.Key.Name, err)
 		}
@@ -176,7 +223,7 @@ func (s *Service) BackupKeys(ctx context.Context, name string) (out []Key, err e
 	}
 
 	has := blobsByKey(blobs)
-	for _, k := range s.toBackUp() {
+	for _, k := range s.liveKeys() {
 		if b, ok := has[k.ID]; ok {
 			out = append(out, Key{KeyRecord: k, Way: b.Way, KEK: b.KEK, Blob: b.Blob, Wrapped: b.Leaf})
 		}
@@ -217,6 +264,9 @@ func (s *Service) RecipientStatuses(ctx context.Context) ([]RecipientStatus, err
 			for _, k := range keys {
 				one.Has[k.Name] = k.Wrapped
 			}
+			for _, name := range one.Missing { // its backup may no longer count
+				delete(one.Has, name)
+			}
 		}
 
 		out = append(out, one)
@@ -234,8 +284,8 @@ func wrappedKeys(rec record.RecipientRecord, keys []Key) []protocol.WrappedKey {
 	return out
 }
 
-// whyLeftOut reports why a key has no backup and gets none, or "".
-func whyLeftOut(k record.KeyRecord, hsms []HSM) string {
+// whyLeftOut reports why a key gets no backup, or "".
+func (s *Service) whyLeftOut(k record.KeyRecord) string {
 	switch {
 	case k.Purpose == audit.PurposeProbe || k.Purpose == audit.PurposeCheckpoint:
 		return record.LedgersOwn
@@ -243,36 +293,33 @@ func whyLeftOut(k record.KeyRecord, hsms []HSM) string {
 		return "it was lost with its HSMs"
 	case k.Adopted != nil:
 		return "it was adopted: its maker has it"
-	case k.Confined:
-		return "its HSMs were named when it was created, and it exists only there"
-	case k.Algorithm == keyalg.Ed25519:
-		return "modules do not wrap Ed25519 keys"
-	case !slices.ContainsFunc(hsms, func(m HSM) bool { return m.Wraps && slices.Contains(k.Members, m.Name) }):
-		return "its HSMs cannot wrap it; use their vendor's backup"
 	}
 
-	return ""
+	return cmp.Or(s.cfg.Cluster.WhyNotWrapped(k), s.WhyNotHeld(k.Algorithm, k.Confined))
+}
+
+// liveKeys returns the keys that are finished and not destroyed, by age.
+func (s *Service) liveKeys() []record.KeyRecord {
+	live := slices.DeleteFunc(slices.Clone(s.cfg.Cluster.Keys()), func(k record.KeyRecord) bool {
+		return k.State == record.KeyDestroyed || k.State == record.KeyUnproved
+	})
+	slices.SortFunc(live, func(a, b record.KeyRecord) int { return cmp.Compare(a.CreationEntry, b.CreationEntry) })
+	return live
 }
 
 // toBackUp returns the live keys that a recipient should have, by age.
-func (s *Service) toBackUp() (out []record.KeyRecord) {
-	hsms := s.cfg.Cluster.HSMs()
-	for _, k := range s.cfg.Cluster.Keys() {
-		live := k.State != record.KeyDestroyed && k.State != record.KeyUnproved
-		if live && whyLeftOut(k, hsms) == "" {
-			out = append(out, k)
-		}
-	}
-	slices.SortFunc(out, func(a, b record.KeyRecord) int { return cmp.Compare(a.CreationEntry, b.CreationEntry) })
-	return out
+func (s *Service) toBackUp() []record.KeyRecord {
+	return slices.DeleteFunc(s.liveKeys(), func(k record.KeyRecord) bool { return s.whyLeftOut(k) != "" })
 }
 
-// LeftOut reports by name which live keys no backup holds, and why.
+// LeftOut reports by name which live keys get no backup, and why.
 func (s *Service) LeftOut() map[string]string {
-	hsms := s.cfg.Cluster.HSMs()
 	out := map[string]string{}
 	for _, k := range s.cfg.Cluster.Keys() {
-		if why := whyLeftOut(k, hsms); why != "" && k.State != record.KeyDestroyed {
+		if k.State == record.KeyDestroyed {
+			continue
+		}
+		if why := s.whyLeftOut(k); why != "" {
 			out[k.Name] = why
 		}
 	}

@@ -135,16 +135,16 @@ func TestBackup(t *testing.T) {
 	c, tokens, rec := backedUp(t)
 	far := tokens["far"]
 	keys, err := c.Store.Backups.BackupKeys(t.Context(), "far")
-	want := []string{"document", "issuing", "new-ec", "new-rsa", "ocsp", "root", "tsa"}
+	want := []string{"alone", "document", "issuing", "new-ec", "new-rsa", "ocsp", "root", "tsa"}
 	if err != nil || !slices.Equal(names(keys), want) {
 		t.Fatalf("the backup has %v, not %v: %v", names(keys), want, err)
 	}
 
-	t.Run("holds new keys, but not those that are confined", func(t *testing.T) {
+	t.Run("holds new keys, also pinned ones", func(t *testing.T) {
 		if missing, err := c.Store.Backups.MissingBackups(t.Context(), "far"); err != nil || len(missing) != 0 {
 			t.Errorf("MissingBackups = %v, %v; want none", missing, err)
 		}
-		if left := c.Store.Backups.LeftOut(); left["alone"] == "" || left["checkpoint-m1"] == "" || left["issuing"] != "" {
+		if left := c.Store.Backups.LeftOut(); left["alone"] != "" || left["checkpoint-m1"] == "" || left["issuing"] != "" {
 			t.Errorf("left out: %v", left)
 		}
 	})
@@ -213,6 +213,26 @@ func TestBackup(t *testing.T) {
 	t.Run("gives nothing to someone with the PIN of the recipient", func(t *testing.T) {
 		attacktest.AttackBackup(t, far, rec, keys)
 	})
+}
+
+// SoftHSM wraps Ed25519 keys from version 2.7 on. What officers are told must be what happens, with either version.
+func TestEd25519KeyIsBackedUpIfItsDeviceWrapsIt(t *testing.T) {
+	t.Parallel()
+
+	c, tokens := withBackups(t, "far")
+	c.Designate(t, tokens["far"])
+	spec := hsmstore.KeySpec{Name: "edwards", Purpose: audit.PurposeDigest, Algorithm: "Ed25519", HSMs: []string{"m1"}}
+	why := c.Store.Lifecycle.WhyNoBackup(t.Context(), spec)
+	t.Logf("why it gets no backup: %q", why)
+
+	_, err := c.Store.Lifecycle.GenerateKey(t.Context(), storetest.Granting(spec.Act()), spec)
+	must(err)
+	expect.Equal(t, "why it is left out", c.Store.Backups.LeftOut()["edwards"], why)
+
+	checks, err := c.Store.Backups.VerifyBackup(t.Context(), "far")
+	must(err)
+	restorable := len(checks) == 1 && checks[0].OK
+	expect.Equal(t, "whether it can be restored", restorable, why == "")
 }
 
 // A recipient that is down stops key generation before anything happens; without its designation keys are generated again.

@@ -8,7 +8,6 @@ import (
 	"chancery/admin"
 	"chancery/hsmstore/internal/pincheck"
 	"chancery/hsmstore/record"
-	"chancery/internal/phrase"
 )
 
 // CheckRecipients reports why a ceremony could not log in on the tokens of recipients.
@@ -41,11 +40,16 @@ func (s *Service) ReadyToBackUp(ctx context.Context, effort admin.Effort, name, 
 		return nil // nothing that an operator supplies would help
 	}
 
+	sourceOf, err := s.sourcesOf(keys)
+	if err != nil {
+		return err
+	}
+
 	var sources []HSM
 	for _, key := range keys {
-		from, ok := s.cfg.Cluster.WrappingSource(key)
+		from, ok := sourceOf[key]
 		if !ok {
-			return phrase.Errorf("no HSM that can wrap key %s is up", key)
+			continue
 		}
 		if !slices.ContainsFunc(sources, func(m HSM) bool { return m.Name == from.Name }) {
 			sources = append(sources, from)

@@ -105,8 +105,12 @@ func (s *Service) openRecipient(
 	}
 
 	for _, b := range blobs {
-		r.Has[b.Key] = true
+		if r.Has[b.Key], err = s.isCurrent(ctx, b.Blob); err != nil {
+			r.Proc.End()
+			return nil, err
+		}
 	}
+	s.profiles.Store(rec.Serial, r.Proc.Token.Profile)
 
 	return r, nil
 }
@@ -162,7 +166,7 @@ func (s *Service) recordDesignation(ctx context.Context, grant *admin.Grant, rec
 // testSource returns the HSM that sends the throwaway keys.
 func (s *Service) testSource() (HSM, bool) {
 	for _, m := range s.cfg.Cluster.HSMs() {
-		if m.Running && m.Wraps {
+		if m.Running && m.Wraps && m.Role != protocol.RoleOffline {
 			return m, true
 		}
 	}
@@ -268,5 +272,6 @@ func (s *Service) RemoveRecipient(ctx context.Context, grant *admin.Grant, name 
 		return fmt.Errorf("removing backup recipient %s: %w", name, err)
 	}
 
+	s.profiles.Delete(rec.Serial)
 	return nil
 }

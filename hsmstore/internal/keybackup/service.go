@@ -6,7 +6,7 @@
 // ceremony process signs only key proofs, which it composes itself apart from the nonce, and the report records them.
 //
 // Package hsmstore hands out the [Service]. [Hooks] and [Restore] take Approvals and ceremony processes, and stay inside hsmstore. Read
-// recipients.go, backup.go, verify.go and restore.go, in that order.
+// recipients.go, backup.go, verify.go, restore.go and offline.go, in that order.
 package keybackup
 
 import (
@@ -33,8 +33,10 @@ type Cluster interface {
 	Retired() bool
 	Keys() []record.KeyRecord
 	HSMs() []HSM
-	// WrappingSource returns an HSM that is up and can wrap the key.
+	// WrappingSource returns an HSM that is up and can wrap the key. Otherwise it returns false, with the key's offline HSM if it has one.
 	WrappingSource(key string) (HSM, bool)
+	// WhyNotWrapped reports why none of its HSMs can wrap a key, or "".
+	WhyNotWrapped(key record.KeyRecord) string
 	// Identify looks at a token without its PIN.
 	Identify(ctx context.Context, cfg hsmconfig.HSM) (Token, error)
 	// KeepIntent keeps the store from closing an open intent as abandoned, until ReleaseIntent.
@@ -85,6 +87,7 @@ type Service struct {
 	cfg       Config
 	verifying sync.Mutex // one verification of a whole backup at a time
 	profiles  sync.Map   // the device.Profile of recipients, by serial number; see [Service.ReadyToHold]
+	asked     sync.Map   // the serial numbers of the recipients that [Service.learnProfile] has asked
 }
 
 // New returns the service, and the hooks into it for the store's own operations.

@@ -72,7 +72,10 @@ func (s *Service) verifyKeys(ctx context.Context, rec record.RecipientRecord, ke
 		return nil, fmt.Errorf("backup recipient %s: %w", rec.Name, err)
 	}
 	defer r.Proc.End()
-	return s.proveBackups(ctx, r, wrappedKeys(rec, keys))
+
+	return withLocked(ctx, r.Proc, keys, func(keys []Key) ([]transfer.BackupCheck, error) {
+		return s.proveBackups(ctx, r, wrappedKeys(rec, keys))
+	})
 }
 
 // proveBackups has the key in each blob sign a proof on the recipient. That is a use of the key, but a recipient has no worker and so does
@@ -186,6 +189,9 @@ func Rehearse(
 		return nil, fmt.Errorf("backup recipient %s: %w", rec.Name, err)
 	}
 	defer proc.End()
-	checks, _, err := transfer.RunProof(ctx, proc, transfer.NewProof(ledger, wrappedKeys(rec, keys)))
-	return checks, err
+
+	return withLocked(ctx, proc, keys, func(keys []Key) ([]transfer.BackupCheck, error) {
+		checks, _, err := transfer.RunProof(ctx, proc, transfer.NewProof(ledger, wrappedKeys(rec, keys)))
+		return checks, err
+	})
 }

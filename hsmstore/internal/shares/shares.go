@@ -127,8 +127,42 @@ func (sc *Collector) Collect(ctx context.Context, cfg hsmconfig.HSM, p *process.
 				"chancery hsm split-so-pin", protocol.ErrPIN, cfg.Name)
 	}
 
+	in, err := sc.combine(ctx, cfg.Name, p, sets, wanted)
+	if err != nil {
+		return err
+	}
+
+	if next != nil && in.Set == next.ID {
+		// A crash occurred after the PIN was changed. Before another PIN is generated and replaces the next set, record this set as the set
+		// in force.
+		if err := sc.recordShares(ctx, cfg.Name, *next); err != nil {
+			return err
+		}
+	}
+
+	threshold := 0 // of the set that opened the token
+	for _, set := range sets {
+		if set.ID == in.Set {
+			threshold = set.Threshold
+		}
+	}
+
+	// The PIN has been reassembled, so it is changed even if the caller gives up.
+	return sc.RotatePIN(context.WithoutCancel(ctx), cfg.Name, p, of, threshold)
+}
+
+// CollectBackupKey has a ceremony process recover the key of a locked backup from officers' shares.
+func (sc *Collector) CollectBackupKey(ctx context.Context, p *process.Ceremony, set protocol.ShareSet) error {
+	_, err := sc.combine(ctx, set.HSM, p, []protocol.ShareSet{set}, nil)
+	return err
+}
+
+// combine waits until the officers have given enough shares to a ceremony process, and has it combine them.
+func (sc *Collector) combine(
+	ctx context.Context, hsm string, p *process.Ceremony, sets []protocol.ShareSet, wanted *Activation,
+) (in protocol.Joined, err error) {
 	c := &collection{
-		ID: rand.Text(), HSM: cfg.Name, Sets: sets, Have: []string{}, Expires: time.Now().Add(shareTimeout),
+		ID: rand.Text(), HSM: hsm, Sets: slices.Clone(sets), Have: []string{}, Expires: time.Now().Add(shareTimeout),
 		proc: p,
 		full: make(chan struct{}),
 		dead: make(chan struct{}),
@@ -141,14 +175,14 @@ func (sc *Collector) Collect(ctx context.Context, cfg hsmconfig.HSM, p *process.
 	// The process makes the key to which the officers encrypt their shares, and says which of the sets it accepts.
 	var takes protocol.OpenedForShares
 	if err := p.Do(ctx, protocol.CmdShareKey, protocol.AskShares{Sets: sets, Minutes: c.Minutes}, &takes); err != nil {
-		return err
+		return in, err
 	}
 	c.Key = takes.Key
 	c.Endorsement = takes.Endorsement
 	c.Sets = slices.DeleteFunc(c.Sets, func(set protocol.ShareSet) bool { return !slices.Contains(takes.Sets, set.ID) })
 	sc.collections.add(c)
 	sc.log.Warn("a ceremony is waiting for the officers' shares: chancery hsm share",
-		"member", cfg.Name, "pin", of.String(), "of", sets[0].Threshold)
+		"member", hsm, "pin", sets[0].Of.String(), "of", sets[0].Threshold)
 	defer sc.collections.remove(c)
 
 	if wanted != nil {
@@ -158,42 +192,25 @@ func (sc *Collector) Collect(ctx context.Context, cfg hsmconfig.HSM, p *process.
 	select {
 	case <-c.full:
 	case <-c.dead:
-		return fmt.Errorf("%w: the ceremony process of HSM %s exited while officers were submitting their shares",
-			protocol.ErrUnavailable, cfg.Name)
+		return in, fmt.Errorf("%w: the ceremony process of HSM %s exited while officers were submitting their shares",
+			protocol.ErrUnavailable, hsm)
 	case <-time.After(shareTimeout):
-		return fmt.Errorf("%w: HSM %s: fewer than %d officers gave their shares within %v",
-			protocol.ErrPIN, cfg.Name, sets[0].Threshold, shareTimeout)
+		return in, fmt.Errorf("%w: HSM %s: fewer than %d officers gave their shares within %v",
+			protocol.ErrPIN, hsm, sets[0].Threshold, shareTimeout)
 	case <-ctx.Done():
-		return ctx.Err()
+		return in, ctx.Err()
 	}
 
 	sc.collections.remove(c)
 	c.mu.Lock() // wait for a share that is being checked
 	defer c.mu.Unlock()
 
-	var in protocol.Joined
 	if err := p.Do(ctx, protocol.CmdJoin, struct{}{}, &in); err != nil {
-		return err
-	}
-
-	if next != nil && in.Set == next.ID {
-		// A crash occurred after the PIN was changed. Before another PIN is generated and replaces the next set, record this set as the set
-		// in force.
-		if err := sc.recordShares(ctx, cfg.Name, *next); err != nil {
-			return err
-		}
+		return in, err
 	}
 
 	c.combined = true
-	threshold := 0 // of the set that opened the token
-	for _, set := range sets {
-		if set.ID == in.Set {
-			threshold = set.Threshold
-		}
-	}
-
-	// The PIN has been reassembled, so it is changed even if the caller gives up.
-	return sc.RotatePIN(context.WithoutCancel(ctx), cfg.Name, p, of, threshold)
+	return in, nil
 }
 
 // RotatePIN gives the HSM a new PIN, split among the current officers.

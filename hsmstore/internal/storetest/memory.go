@@ -444,6 +444,7 @@ func (m *Memory) Backups(_ context.Context, name string) (out []record.BackupRec
 		switch p := p.(type) {
 		case record.PutBackup:
 			if p.Recipient == name {
+				out = slices.DeleteFunc(out, func(b record.BackupRecord) bool { return p.Replaces && b.Key == p.Key })
 				out = append(out, p.BackupRecord)
 			}
 		}

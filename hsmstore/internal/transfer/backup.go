@@ -26,7 +26,7 @@ type Recipient struct {
 	Name   string
 	Serial string // of its token
 	Proc   *process.Ceremony
-	Has    map[protocol.KeyID]bool // keys that have a backup there
+	Has    map[protocol.KeyID]bool // keys that have a backup there; false if it no longer counts
 }
 
 // Wrap wraps keys to new KEKs of the recipient. The blobs are not proved yet. After an error the KEKs are destroyed again.
@@ -183,6 +183,11 @@ type BackupCheck struct {
 	Millis int64  `json:"ms"`
 }
 
+// NewCheck returns the check of a key, without a result.
+func NewCheck(o protocol.KeyObject) BackupCheck {
+	return BackupCheck{Key: o.Name, SPKI: fmt.Sprintf("%x", sha256.Sum256(o.SPKI))}
+}
+
 // NewProof asks for a proof of each key, with a fresh nonce.
 func NewProof(ledger audit.LedgerID, keys []protocol.WrappedKey) *protocol.ProveBackup {
 	q := &protocol.ProveBackup{Ledger: hex.EncodeToString(ledger[:]), Keys: keys}
@@ -216,7 +221,9 @@ func RunProof(ctx context.Context, proc *process.Ceremony, q *protocol.ProveBack
 	sigs := make([][]byte, len(made))
 	for i, p := range made {
 		o := q.Keys[i].Key
-		c := BackupCheck{Key: o.Name, SPKI: fmt.Sprintf("%x", sha256.Sum256(o.SPKI)), Millis: p.Took.Milliseconds(), Why: p.Why}
+		c := NewCheck(o)
+		c.Millis = p.Took.Milliseconds()
+		c.Why = p.Why
 		pub, alg, err := keyalg.ParseSPKI(o.SPKI, o.Algorithm)
 		switch {
 		case err != nil:

@@ -34,6 +34,8 @@ import (
 // Source is the sending side of a ceremony: its process generates the transport key pair while keys are still being
 // generated.
 type Source struct {
+	OfflineHSM string // its name, if the source is an offline HSM
+
 	proc      *process.Ceremony
 	ready     chan struct{} // closed when the fields below are set
 	transport protocol.Transport
@@ -47,6 +49,10 @@ func OpenSource(ctx context.Context, from process.Launcher, serial string, auth 
 		return nil, err
 	}
 	src := &Source{proc: proc, ready: make(chan struct{})}
+	if from.Role == protocol.RoleOffline {
+		src.OfflineHSM = from.Name
+	}
+
 	go func() {
 		defer close(src.ready)
 		src.err = proc.Do(ctx, protocol.CmdTransport, struct{}{}, &src.transport)
@@ -59,6 +65,9 @@ func (src *Source) Wait() error {
 	<-src.ready
 	return src.err
 }
+
+// Process returns the ceremony process as soon as it takes other commands.
+func (src *Source) Process() (*process.Ceremony, error) { return src.proc, src.Wait() }
 
 // End stops the process, even while it is still generating the pair.
 func (src *Source) End() {

@@ -93,7 +93,7 @@ func (p *WithSigner) NewToken(name string) string {
 
 	d := Device{
 		Module: SoftHSMModule, Token: name, Pin: p.TokenFile(name, "pin"),
-		More: "      so_pin: file:" + p.TokenFile(name, "so-pin") + "\n",
+		More: "      so_pin: file:" + p.TokenFile(name, "so-pin") + "\n      copied_elsewhere: true\n",
 		Env:  []string{"SOFTHSM2_CONF=" + p.TokenFile(name, "softhsm2.conf")},
 	}
 	return d.HSM(name)

@@ -45,7 +45,7 @@ type findingRow struct{ Text, Remedy kit.Untrusted }
 type leftOutRow struct {
 	Name, Why kit.Untrusted
 	Confirmed bool      // the vendor's backup has it
-	Confirm   urls.Path // "": there is nothing to confirm
+	To        urls.Path // confirms that; "": there is nothing to confirm
 }
 
 type backupsData struct {
@@ -134,7 +134,7 @@ func leftOut(v *kit.View, facts *health.Facts) (rows []leftOutRow) {
 		case health.KeyWithVendor:
 			row.Confirmed = true
 		case health.KeyUnwrappable:
-			row.Confirm = urls.Backups.Confirm(name)
+			row.To = urls.Backups.Confirm(name)
 		}
 		rows = append(rows, row)
 	}

@@ -149,8 +149,15 @@ func (b *backupRequest) run(c *cobra.Command, g *approve.Request, name string) e
 			"Keep the audit log ID separate from these files: a restore asks for it.\n", file,
 		strings.TrimSuffix(file, backup.ManifestSuffix)+
 			backup.ProofSuffix, len(opened.WrappedKeys), opened.Recipient.Serial, opened.Hash, opened.LedgerID)
+	if err != nil {
+		return err
+	}
 
-	return err
+	if lacking := opened.MissingIssuerKeys(); len(lacking) > 0 {
+		return fmt.Errorf("the manifest lacks %s; activate the offline HSM, and run this again",
+			plaintext.Visible(strings.Join(lacking, ", ")))
+	}
+	return nil
 }
 
 func hsmRetireCommand() *cobra.Command {

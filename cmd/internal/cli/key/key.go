@@ -62,7 +62,8 @@ func keyDescribeCommand() *cobra.Command {
 }
 
 func keyConfirmBackupCommand() *cobra.Command {
-	c := new(client.Remote).ActCommand(hsmapi.ConfirmVendorBackup, "key", "Confirm that the HSM vendor's backup has a key", client.OnlyReason)
+	const short = "Confirm that the HSM vendor's backup has a key"
+	c := new(client.Remote).ActCommand(hsmapi.ConfirmVendorBackup, "key", short, client.OnlyReason)
 	c.Long = "No backup HSM can hold the keys of native HSMs, adopted keys, or keys that their device cannot wrap. chancery status\n" +
 		"warns of each such key until you confirm that you have backed it up with the vendor's tools. The audit log records that."
 	command.CompleteArg(c, client.KeyNames(nil))

@@ -34,7 +34,8 @@ type ceremony struct {
 	tok      *keyops.Token     // for all else; never open together with c11
 	surveyor *keyops.Surveyor
 
-	generated []protocol.KeyObject // by this process, each with the public key that its generation gave
+	backupKeys map[string]string    // of locked backups whose shares were combined, by the ID of their set
+	generated  []protocol.KeyObject // by this process, each with the public key that its generation gave
 
 	// refusesCrypto11 is set if the device refuses crypto11's templates, or may not show a new key as soon as crypto11 asks.
 	refusesCrypto11 bool

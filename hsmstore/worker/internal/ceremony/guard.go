@@ -26,11 +26,11 @@ import (
 
 // The commands that the server may give. Any other command is for operators only, and so is a new command until it is listed here.
 var (
-	// These commands try a PIN, prepare an import, prove a backup, or activate an offline HSM by the officers' shares.
+	// These commands try a PIN, prepare an import, test a backup, or activate an offline HSM by the officers' shares.
 	withoutSignedApproval = []byte{
 		protocol.CmdPINCount, protocol.CmdLogin,
 		protocol.CmdImportPair, protocol.CmdImportTrial, protocol.CmdImport,
-		protocol.CmdBackupFind, protocol.CmdProve,
+		protocol.CmdBackupFind, protocol.CmdProve, protocol.CmdTryWrap,
 		protocol.CmdShareKey, protocol.CmdShare, protocol.CmdJoin, protocol.CmdNewShares, protocol.CmdRotate, protocol.CmdKeep,
 	}
 
@@ -39,7 +39,7 @@ var (
 		protocol.CmdGenerate, protocol.CmdGenerateUndo, protocol.CmdImportUndo,
 		protocol.CmdTransport, protocol.CmdNewKEKs, protocol.CmdImportKEKs, protocol.CmdHopPair, protocol.CmdHopImport,
 		protocol.CmdWrapTest, protocol.CmdUnwrapTest, protocol.CmdWrap, protocol.CmdUnwrap,
-		protocol.CmdBackupOpen, protocol.CmdBackupTest, protocol.CmdBackupDrop,
+		protocol.CmdBackupOpen, protocol.CmdBackupTest, protocol.CmdBackupDrop, protocol.CmdLockBackup,
 		protocol.CmdDestroy, protocol.CmdClear, protocol.CmdExport,
 	}
 )
@@ -126,7 +126,7 @@ func (c *ceremony) checkNewKey(o protocol.KeyObject) error {
 	}
 
 	hsmsOwn := o.Purpose == logformat.PurposeCheckpoint || o.Purpose == logformat.PurposeProbe
-	if staysHere := hsmsOwn || c.setup.Role == protocol.RoleOffline; staysHere && o.Replicable {
+	if hsmsOwn && o.Replicable {
 		return errMustStay
 	}
 	return c.checkNewObject(o)

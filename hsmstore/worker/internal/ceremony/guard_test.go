@@ -154,7 +154,7 @@ func TestKeyIsGeneratedOnceAndWhereApproved(t *testing.T) {
 		"request is done": {afterItsEnd, "is done"},
 		"other HSM":       {onOtherHSM, "belongs on m1,m3, not on m2"},
 		"checkpoint HSM":  {onCheckpointHSM, "accepts no keys for issuer"},
-		"offline HSM":     {onOfflineHSM, "must not be able to leave"},
+		"offline HSM":     {onOfflineHSM, reachesLogin},
 		"native HSM":      {onNativeHSM, "must not be able to leave"},
 		"second time":     {func(g *guarded) { expect.Error(g.t, "the first time", generate(g), reachesLogin) }, "already carried out"},
 	})

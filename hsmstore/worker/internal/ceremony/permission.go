@@ -32,15 +32,24 @@ func (c *ceremony) mayGenerate(o protocol.KeyObject) error {
 	return c.checkGranted(o.Act)
 }
 
-// mayCopy checks the grant for a copy of a key. Source and target both call it. No key goes to an offline HSM, or leaves it.
+// mayCopy checks the grant for a copy of a key. Source and target both call it. A key leaves an offline HSM only for a backup,
+// and a key in a locked backup goes only to an offline HSM that joins.
 func (c *ceremony) mayCopy(w protocol.WrappedKey) error {
-	if err := c.checkNotOffline(); err != nil {
-		return err
+	if w.Key.Backup != nil {
+		return c.checkGranted(quorum.AddHSMAct(w.Target, w.Serial, string(protocol.RoleOffline)))
 	}
 
-	// The generation of a key covers its copies and backups, unless the act lists the HSMs that may hold it.
+	// No HSM stores a copy that names a KEK; see [wrapper.unwrap].
+	isBackup := w.KEK != nil
+	if !isBackup {
+		if err := c.checkNotOffline(); err != nil {
+			return err
+		}
+	}
+
+	// The generation of a key covers its backups. It covers its copies too, unless the act lists the HSMs that may hold it.
 	if c.mayGenerate(w.Key) == nil {
-		if _, on, named := strings.Cut(w.Key.Act, " on "); named && !slices.Contains(strings.Split(on, ","), w.Target) {
+		if _, on, named := strings.Cut(w.Key.Act, " on "); named && !isBackup && !slices.Contains(strings.Split(on, ","), w.Target) {
 			return fmt.Errorf("%w: key %s belongs on %s, not on %s", quorum.ErrNotGranted, w.Key.Name, on, w.Target)
 		}
 		return nil
@@ -48,10 +57,14 @@ func (c *ceremony) mayCopy(w protocol.WrappedKey) error {
 
 	// The import of a key covers them too. An HSM that joins and a backup recipient may get every key, and a repair covers one key on one
 	// HSM.
-	for _, act := range []string{
+	acts := []string{
 		quorum.ImportKeyAct(w.Key.Name, w.Key.Purpose.String(), w.Key.Algorithm, w.Key.Subject, sha256.Sum256(w.Key.SPKI)),
-		quorum.AddHSMAct(w.Target, w.Serial, ""), quorum.RepairKeyAct(w.Key.Name, w.Target), quorum.BackupAct(w.Target, w.Serial),
-	} {
+		quorum.BackupAct(w.Target, w.Serial),
+	}
+	if !isBackup {
+		acts = append(acts, quorum.AddHSMAct(w.Target, w.Serial, ""), quorum.RepairKeyAct(w.Key.Name, w.Target))
+	}
+	for _, act := range acts {
 		if slices.Contains(c.open.Acts, act) {
 			return nil
 		}
@@ -106,7 +119,7 @@ func firstWord(act string) string {
 	return w
 }
 
-// checkNotOffline refuses the token of an offline HSM, whose keys never move.
+// checkNotOffline refuses the token of an offline HSM, whose keys are neither copied nor exported.
 func (c *ceremony) checkNotOffline() error {
 	role, err := c.role()
 	if err != nil {

@@ -222,7 +222,12 @@ func (wr *wrapper) wrap(keys []protocol.WrappedKey) ([]protocol.WrappedKey, erro
 		}
 
 		// The act names the key, and the CKA_ID is only the server's claim. So the label on the token must have that name.
-		h, err := t.FindLabelled(w.Key)
+		var h pkcs11.ObjectHandle
+		if w.Key.Backup == nil {
+			h, err = t.FindLabelled(w.Key)
+		} else {
+			h, err = wr.unwrapLocked(t, w.Key)
+		}
 		if errors.Is(err, protocol.ErrAbsent) {
 			// This process may have started before another process generated the key.
 			return nil, fmt.Errorf(
@@ -238,6 +243,11 @@ func (wr *wrapper) wrap(keys []protocol.WrappedKey) ([]protocol.WrappedKey, erro
 
 		if keys[i].Blob, err = t.WrapKey(by, h, protocol.Ways[w.Way]); err != nil {
 			return nil, fmt.Errorf("key %s: %w", w.Key.Name, err)
+		}
+		if w.Key.Backup != nil {
+			if err := t.Module.DestroyObject(t.Session, h); err != nil {
+				return nil, token.Classify("destroying the unwrapped backup", err)
+			}
 		}
 		if keys[i].Voucher, err = wr.ceremony.vouch(wrappedCopy, withoutVoucher(keys[i])); err != nil {
 			return nil, err
@@ -257,6 +267,9 @@ func (wr *wrapper) checkBeforeVouching(t *keyops.Token, w protocol.WrappedKey, b
 	receiver := wr.receivers[by]
 	if receiver == nil || receiver.HSM != w.Target || receiver.Serial != w.Serial {
 		return fmt.Errorf("%w: the wrapping key is not that of HSM %.64q", quorum.ErrNotGranted, w.Target)
+	}
+	if w.Key.Backup != nil { // its encryption has bound it to the public half and the issuer name
+		return nil
 	}
 
 	pub, alg, err := keyalg.ParseSPKI(w.Key.SPKI, w.Key.Algorithm)
@@ -299,6 +312,9 @@ func (wr *wrapper) unwrap(keys []protocol.WrappedKey) ([]protocol.CreatedKey, er
 	for _, w := range keys {
 		if err := errors.Join(wr.ceremony.mayCopy(w), wr.ceremony.checkOwnName(w.Target)); err != nil {
 			return nil, err
+		}
+		if w.KEK != nil {
+			return nil, fmt.Errorf("%w: the backup of key %s is unwrapped only by a restore", quorum.ErrNotGranted, w.Key.Name)
 		}
 		if err := wr.ceremony.checkVoucher(w.Voucher, wrappedCopy, withoutVoucher(w)); err != nil {
 			return nil, err

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/miekg/pkcs11"
 
@@ -60,6 +61,42 @@ func (wr *wrapper) wrapTest(q protocol.WrapTest) (out protocol.TestKey, err erro
 
 	err = wr.wrapEach(t, priv, keyalg.KeyTypeOf(key), q.Ways, &out)
 	return out, err
+}
+
+// tryWrap reports whether the token wraps keys of an algorithm at all. It uses throwaway keys that protect nothing, and so needs no SO.
+func (c *ceremony) tryWrap(algorithm string) (bool, error) {
+	t, err := c.loginAs(pkcs11.CKU_USER)
+	if err != nil {
+		return false, err
+	}
+	alg, err := keyalg.ByName(algorithm)
+	if err != nil {
+		return false, err
+	}
+
+	session := func(more ...*pkcs11.Attribute) []*pkcs11.Attribute {
+		return append(more, token.Attr(pkcs11.CKA_TOKEN, false), token.Attr(pkcs11.CKA_LABEL, "self-test"))
+	}
+	kek, err := t.Module.GenerateKey(t.Session, token.Mechanism(pkcs11.CKM_AES_KEY_GEN, nil),
+		session(token.Attr(pkcs11.CKA_VALUE_LEN, 32), token.Attr(pkcs11.CKA_SENSITIVE, true), token.Attr(pkcs11.CKA_WRAP, true)))
+	if err != nil {
+		return false, token.Classify("generating a throwaway key", err)
+	}
+
+	mechanism, params := t.GenerationMechanism(alg)
+	_, key, err := t.Module.GenerateKeyPair(t.Session, token.Mechanism(mechanism, nil), session(params[0]...),
+		session(token.Attr(pkcs11.CKA_SENSITIVE, true), token.Attr(pkcs11.CKA_EXTRACTABLE, true), token.Attr(pkcs11.CKA_SIGN, true)))
+	if err != nil {
+		return false, token.Classify("generating a throwaway key", err)
+	}
+
+	return slices.ContainsFunc(protocol.Ways[:], func(way protocol.Way) bool {
+		if way.Hop != nil {
+			return false
+		}
+		_, err := t.WrapKey(kek, key, way)
+		return err == nil
+	}), nil
 }
 
 // wrapSecretTest handles a [protocol.WrapTest] for a secret key.

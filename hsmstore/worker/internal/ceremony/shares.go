@@ -67,7 +67,8 @@ func (ps *pinShares) newShareKey(q protocol.AskShares) (out protocol.OpenedForSh
 		knowsNone := known.Current == "" && len(known.Drawn) == 0
 		madeHere := hash == known.Current || slices.Contains(known.Drawn, hash)
 		ofOtherNode := knowsNone && !setup.Guarded()
-		if madeHere || ofOtherNode {
+		isNoPIN := set.Of == protocol.PINOfBackup
+		if madeHere || ofOtherNode || isNoPIN {
 			ours = append(ours, set)
 			out.Sets = append(out.Sets, set.ID)
 		}
@@ -95,6 +96,9 @@ func (ps *pinShares) newShareKey(q protocol.AskShares) (out protocol.OpenedForSh
 	}
 
 	offered := protocol.OfferedKey{Use: protocol.UseForShares(ours[0].Of), HSM: setup.HSM, Minutes: q.Minutes, SPKI: out.Key}
+	if ours[0].Of == protocol.PINOfBackup { // it has the name of the lost HSM
+		offered.HSM = ours[0].HSM
+	}
 	out.Endorsement, err = setup.Guard.Endorse(offered)
 	return out, err
 }
@@ -102,7 +106,9 @@ func (ps *pinShares) newShareKey(q protocol.AskShares) (out protocol.OpenedForSh
 // checkAsk requires the sets to be of one PIN, and an activation to have a duration. A process asks once, because the officers agree
 // to that duration with their shares.
 func (ps *pinShares) checkAsk(q protocol.AskShares) error {
-	if ps.key != nil {
+	// The shares of a backup key may follow those of the SO PIN, which has no duration.
+	backupAfterSO := len(q.Sets) == 1 && q.Sets[0].Of == protocol.PINOfBackup && ps.shares == nil && ps.lasts == 0
+	if ps.key != nil && !backupAfterSO {
 		return protocol.Faultf(protocol.ExitProtocol, "a ceremony asks for shares once")
 	}
 
@@ -189,6 +195,14 @@ func (ps *pinShares) joinShares(struct{}) (out protocol.Joined, err error) {
 	for i, set := range ps.sets {
 		if ps.shares == nil || len(ps.shares[i]) < set.Threshold {
 			continue
+		}
+
+		if set.Of == protocol.PINOfBackup {
+			out.Set = set.ID
+			var secret string
+			secret, err = recoverPIN(set, ps.shares[i])
+			ps.ceremony.backupKeys = map[string]string{set.ID: secret}
+			break
 		}
 
 		pin, user := ps.ceremony.pinOf(set.Of)
