@@ -46,6 +46,10 @@ var (
 	// ErrDisk means that a disk lost data that it had accepted (fsync failed). Nothing more is written until a restart, which
 	// reads what is really there.
 	ErrDisk = errors.New("disk failed; repair it, then restart")
+	// ErrCorrupt means that pages of the database's file are damaged, as a failing disk leaves them.
+	ErrCorrupt = errors.New("the database file is damaged")
+	// ErrCorruptRows is the [ErrCorrupt] that no new indexes repair.
+	ErrCorruptRows = fmt.Errorf("%w in its rows", ErrCorrupt)
 	// ErrSchema means that another version of this program has changed the database so that this one cannot use it. Nothing
 	// was changed.
 	ErrSchema = errors.New("the database schema is not the one this program expects")

@@ -12,6 +12,7 @@ import (
 	"github.com/mattn/go-sqlite3"
 	"golang.org/x/sys/unix"
 
+	"chancery/audit"
 	"chancery/dbstore/internal/pool"
 	"chancery/internal/dburl"
 )
@@ -20,7 +21,21 @@ import (
 //
 // The copy of a PostgreSQL database is a SQLite file too. So every backup can be verified and rehearsed without a database server, the
 // ordinary migrations bring an old backup up to date, and no pg_dump of the right version is needed. [LoadPostgres] restores it.
+// Errors: [audit.ErrCorrupt].
 func Copy(ctx context.Context, database, file string) error {
+	err := copyUnchecked(ctx, database, file)
+	if err != nil {
+		return err
+	}
+
+	err = checkPages(ctx, file)
+	if errors.Is(err, audit.ErrCorrupt) {
+		noteCorruption()
+	}
+	return err
+}
+
+func copyUnchecked(ctx context.Context, database, file string) error {
 	if source, ok := strings.CutPrefix(database, "sqlite:"); ok {
 		return copySQLite(ctx, source, file)
 	}
@@ -98,15 +113,19 @@ func copySQLite(ctx context.Context, source, file string) error {
 	}
 	defer to.Close()
 
+	return copyPages(ctx, from, to)
+}
+
+func copyPages(ctx context.Context, from, to *sql.Conn) error {
 	return pool.Raw(from, func(from *sqlite3.SQLiteConn) error {
-		return pool.Raw(to, func(to *sqlite3.SQLiteConn) error { return copyPages(ctx, from, to) })
+		return pool.Raw(to, func(to *sqlite3.SQLiteConn) error { return stepThroughPages(ctx, from, to) })
 	})
 }
 
 // pagesAtOnce is how many pages are copied between two looks at the context.
 const pagesAtOnce = 4096
 
-func copyPages(ctx context.Context, from, to *sqlite3.SQLiteConn) error {
+func stepThroughPages(ctx context.Context, from, to *sqlite3.SQLiteConn) error {
 	backup, err := to.Backup("main", from, "main")
 	if err != nil {
 		return err

@@ -11,7 +11,7 @@ import (
 	"chancery/audit"
 )
 
-// A repair has four steps. Each commits by itself and can be repeated, so a crash only leaves less to do.
+// A repair has four steps, after [Store.RebuildIndexes]. Each commits by itself and can be repeated, so a crash only leaves less to do.
 //
 //  1. [Store.RepairLogs] completes the audit log and the log of changes, without which no node starts (repair_logs.go).
 //  2. [Store.RestoreRows] takes tagged rows from a backup (repair_rows.go).

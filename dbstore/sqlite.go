@@ -71,6 +71,7 @@ func openSQLite(ctx context.Context, path string) (*Store, error) {
 	rwdb.SetMaxOpenConns(1)
 	s := newStore(sqliteDialect())
 	s.db.rwdb = rwdb
+	s.path = path
 
 	files, err := fs.Sub(migrations.SQLite, "sqlite")
 	if err == nil {
@@ -84,7 +85,13 @@ func openSQLite(ctx context.Context, path string) (*Store, error) {
 		s.conn, err = rwdb.Conn(ctx)
 	}
 	if err == nil {
+		s.files, err = filesOfSQLite(path)
+	}
+	if err == nil {
 		err = s.readSQLite(sqliteFile(path) + "?" + common + "&_query_only=on&_cache_size=-4096&_stmt_cache_size=64")
+	}
+	if isCorrupt(err) { // a repair must be able to open the file
+		err = fmt.Errorf("%w: %v", audit.ErrCorruptRows, err)
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("database %s: %w", path, err), s.Close())
@@ -118,6 +125,7 @@ func snapshotSQLite(ctx context.Context, path string) (*Store, error) {
 	}
 
 	s := newStore(sqliteDialect())
+	s.path = path
 	if err := s.readSQLite(sqliteFile(path) + "?mode=ro&_busy_timeout=10000&_query_only=on"); err != nil {
 		return nil, err
 	}
@@ -163,6 +171,9 @@ func sqliteError(err error) error {
 		return audit.ErrExists
 	case se.Code == sqlite3.ErrFull:
 		return fmt.Errorf("%w: %w: %w", audit.ErrUnavailable, audit.ErrDiskFull, err)
+	case isCorrupt(se):
+		noteCorruption()
+		return fmt.Errorf("%w: %w: %w", audit.ErrUnavailable, audit.ErrCorrupt, err)
 	case se.Code != sqlite3.ErrConstraint:
 		return fmt.Errorf("%w: %w", audit.ErrUnavailable, err) // I/O error, lock: nobody's fault
 	}

@@ -37,7 +37,11 @@ type Store struct {
 	committed     atomic.Bool // since the last heartbeat
 	stallCause    atomic.Pointer[error]
 
-	wal         *checkpointer // nil on PostgreSQL
+	// Only SQLite has these.
+	path  string
+	files openFiles
+	wal   *checkpointer
+
 	recordsRedo bool
 }
 

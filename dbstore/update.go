@@ -22,6 +22,9 @@ func (s *Store) Update(ctx context.Context, fn func(audit.Tx) error) error {
 	if s.wal != nil && s.wal.failed != nil {
 		return s.wal.failed
 	}
+	if err := s.files.check(); err != nil {
+		return err
+	}
 
 	// Many changes of other nodes are best loaded before these have to wait for this node. If that fails, it fails again below.
 	if p := s.db.protector; s.db.Postgres() && p.workingIsFarBehind() {

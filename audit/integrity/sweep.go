@@ -67,7 +67,7 @@ type Alarm struct {
 	Since    time.Time
 	Closed   bool  // the audit log is closed because of this finding
 	OnlyRows bool  // it is still open for CRLs, and a repair is the remedy
-	Err      error // set if an outage would explain the alarm: [audit.ErrUnavailable] or [ErrOverdue]
+	Err      error // set if an outage or a disk would explain the alarm: [audit.ErrUnavailable], [ErrOverdue] or [audit.ErrCorrupt]
 }
 
 // ErrOverdue means that a checkpoint or CRL that is due has not been signed, as when no HSM can sign.
@@ -191,11 +191,14 @@ func (s *Sweeper) State() Sweep {
 
 	// Something other than the sweeper may have closed the audit log, and that is an alarm too.
 	if err := s.ledger.Broken(); err != nil && !s.hasClosed() {
-		promise := "P1" // nothing can be recorded
-		if errors.Is(err, audit.ErrTampered) {
-			promise = "P9"
+		alarm := Alarm{Promise: "P1", Index: audit.NoIndex, What: err.Error(), Closed: true} // nothing can be recorded
+		switch {
+		case errors.Is(err, audit.ErrTampered):
+			alarm.Promise = "P9"
+		case errors.Is(err, audit.ErrCorrupt):
+			alarm.Err = err
 		}
-		out.Alarms = append(out.Alarms, Alarm{Promise: promise, Index: audit.NoIndex, What: err.Error(), Closed: true})
+		out.Alarms = append(out.Alarms, alarm)
 	}
 
 	// A database or a disk that neither answers nor fails would otherwise silence the sweeper.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"chancery/audit"
 	"chancery/audit/integrity"
 	"chancery/cmd/internal/cli/client"
 	"chancery/cmd/internal/cli/docs"
@@ -63,7 +64,7 @@ func exitCode(err error) int {
 	switch {
 	case errors.As(err, &e):
 		return e.Code
-	case integrity.IsViolation(err):
+	case integrity.IsViolation(err), errors.Is(err, audit.ErrCorrupt):
 		return exit.Verify
 	case hsmstore.NeedsPerson(err):
 		return exit.HSM

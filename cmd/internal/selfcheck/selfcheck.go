@@ -12,6 +12,7 @@ import (
 
 	"chancery/audit/integrity"
 	"chancery/cmd/internal/config"
+	"chancery/dbstore"
 	"chancery/dbstore/protection"
 	"chancery/dbstore/tables"
 	"chancery/hsmstore/journal"
@@ -29,7 +30,7 @@ type Node struct {
 func (n Node) Verify(ctx context.Context) (integrity.NodeReport, error) {
 	st, rep, err := n.VerifiedSnapshot(ctx, integrity.Ledger, CheckAllTables)
 	if err != nil {
-		return integrity.NodeReport{}, err
+		return integrity.NodeReport{}, dbstore.WithRepairRemedy(err)
 	}
 	defer st.Close()
 
@@ -96,6 +97,11 @@ func (n Node) VerifiedSnapshot(ctx context.Context, check Verification, checkTab
 	st, err := n.Open(ctx)
 	if err != nil {
 		return nil, integrity.Report{}, err
+	}
+
+	// Damaged pages would look like forged rows to the other checks, or escape them.
+	if err := st.CheckPages(ctx); err != nil {
+		return nil, integrity.Report{}, errors.Join(err, st.Close())
 	}
 
 	tablesErr := checkTables(ctx, cfg, st, marked)

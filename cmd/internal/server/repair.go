@@ -34,6 +34,7 @@ func (s *storage) onLedger(ctx context.Context, work func() error) error {
 
 // Repaired is the result of [RepairRows].
 type Repaired struct {
+	Indexes bool     // had damaged pages, and are new
 	Tables  []string // were damaged, and are sound now
 	Rebuilt []string // derived tables, which are written again whether or not they were damaged
 	Left    []string // are still damaged
@@ -72,6 +73,9 @@ func RepairRows(ctx context.Context, cfg *config.Config, o Options, backups []st
 func (s *storage) repairLogs(ctx context.Context) error {
 	secret, err := s.cfg.DatabaseSecret()
 	if err != nil {
+		return err
+	}
+	if s.repair.Indexes, err = s.db.RebuildIndexes(ctx); err != nil {
 		return err
 	}
 	s.repair.Tables, err = s.db.RepairLogs(ctx, secret, s.repair.backups)

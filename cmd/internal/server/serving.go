@@ -177,6 +177,7 @@ func (s *servingCA) loops() []feature.Loop {
 		s.sweeper.Run,
 		s.tables.runProtected,
 		s.tables.runTagged,
+		s.watchPages,
 		s.archiver.Run,
 		s.followRoots,
 		s.followHSMModels,

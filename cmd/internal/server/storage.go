@@ -66,7 +66,7 @@ func (n *node) openStorage(ctx context.Context) (*storage, error) {
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			s.close() // the first error is the one that says what to do
-			return nil, err
+			return nil, dbstore.WithRepairRemedy(err)
 		}
 	}
 	return s, nil

@@ -28,6 +28,7 @@ import (
 	"chancery/hsmstore/protocol/refusals"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
+	"chancery/ops/health"
 )
 
 func doctorCommand() *cobra.Command {
@@ -267,6 +268,10 @@ func checkCommits(ctx context.Context, cfg *config.Config) error {
 		return err
 	}
 	defer db.Close()
+
+	if err := db.CheckPages(ctx); err != nil {
+		return err
+	}
 	return db.CheckCommits(ctx, cfg.DatabaseWithout)
 }
 
@@ -277,8 +282,12 @@ func failedCommitStep(err error) protocol.Step {
 		Cause:  "the server signs nothing that it cannot record durably",
 		Next:   "check PostgreSQL's settings and its log",
 	}
-	if errors.Is(err, audit.ErrNoStandby) {
+	switch {
+	case errors.Is(err, audit.ErrNoStandby):
 		s.Next = "start or repair the standby, or remove it from synchronous_standby_names and reload PostgreSQL"
+	case errors.Is(err, audit.ErrCorrupt):
+		s.Cause = "a disk may be failing"
+		s.Next = "check the disk, stop the server, and run " + health.RepairOfPages(err)
 	}
 	return s
 }
