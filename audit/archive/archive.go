@@ -22,7 +22,10 @@ import (
 // Archive writes segments to a store, and reads them. It returns only content that matches the segment's record. A file that cannot be read
 // gives a [*FileError].
 type Archive struct {
-	store Store
+	store  Store
+	copies []Store // are read if the store fails
+	backUp func(ctx context.Context, name string, data []byte) error
+
 	turns chan struct{} // a semaphore that limits concurrent reads
 
 	mu       sync.Mutex
@@ -45,8 +48,28 @@ const (
 	cachedFor   = time.Minute
 )
 
-// New returns the archive in a store. With nil, every read fails with [ErrNoStore].
-func New(s Store) *Archive { return &Archive{store: s, turns: make(chan struct{}, transfers)} }
+// New returns the archive in a store, which may be nil. A file that neither it nor a copy has fails with the store's error, or with
+// [ErrNoStore].
+func New(s Store, copies ...Store) *Archive {
+	return &Archive{store: s, copies: copies, turns: make(chan struct{}, transfers)}
+}
+
+// BackUpWith has each new file passed to fn, whose failure fails the write. It must be called before anything is written.
+func (a *Archive) BackUpWith(fn func(ctx context.Context, name string, data []byte) error) {
+	a.backUp = fn
+}
+
+// The paths in a store; see [audit.TilePath] for those of tiles.
+var (
+	folderPath  = regexp.MustCompile(`^[0-9a-f]{16}/(journals(/[a-z]+)?|[0-9]+-[0-9a-f]{16}(/chancery|/tile(/(0|entries)(/x[0-9]{3})*)?)?)$`)
+	historyPath = regexp.MustCompile(`^[0-9a-f]{16}(/[^./][^/]*){2,}$`)
+)
+
+// IsFolder reports whether a path below an audit log's folder names a folder. A bucket does not say so.
+func IsFolder(path string) bool { return folderPath.MatchString(path) }
+
+// IsHistory reports whether a file is part of a segment or a journal. The label and temporary files are not.
+func IsHistory(path string) bool { return historyPath.MatchString(path) }
 
 // folderName matches [Record.Folder].
 var folderName = regexp.MustCompile(`^[0-9a-f]{16}/[0-9]{12,20}-[0-9a-f]{16}$`)
@@ -79,8 +102,19 @@ func (a *Archive) Write(ctx context.Context, ledger audit.LedgerID, c *Contents)
 	return r, a.put(ctx, r.Folder+"/"+sumsFile, sums)
 }
 
-// put stores a file.
+// put stores a file, and backs it up.
 func (a *Archive) put(ctx context.Context, name string, data []byte) error {
+	err := a.putOnce(ctx, name, data)
+	if err == nil && a.backUp != nil && IsHistory(name) {
+		err = a.backUp(ctx, name, data)
+	}
+	if err != nil {
+		return fmt.Errorf("writing %s to the archive: %w", name, err)
+	}
+	return nil
+}
+
+func (a *Archive) putOnce(ctx context.Context, name string, data []byte) error {
 	err := a.store.Put(ctx, name, data)
 	if err == nil {
 		return nil
@@ -91,7 +125,7 @@ func (a *Archive) put(ctx context.Context, name string, data []byte) error {
 	if have, again := a.store.Get(ctx, name); again == nil && bytes.Equal(have, data) {
 		return nil
 	}
-	return fmt.Errorf("writing %s to the archive: %w", name, err)
+	return err
 }
 
 // putVerified stores a file, and reads it back.
@@ -161,9 +195,29 @@ func hasDigest(want Hash) opener {
 	return func(stored []byte) ([]byte, bool) { return stored, sha256.Sum256(stored) == want }
 }
 
-// fetch reads a file from the store, and returns its content if open accepts it.
+// fetch reads a file from the store or else from a copy, and returns its content if open accepts it.
 func (a *Archive) fetch(ctx context.Context, f file, open opener) ([]byte, error) {
-	if a == nil || a.store == nil {
+	if a == nil {
+		return nil, f.fails(ErrNoStore)
+	}
+
+	content, failure := a.fetchFrom(ctx, a.store, f, open)
+	for _, copied := range a.copies {
+		if failure == nil {
+			break
+		}
+
+		// A file is lost only if no copy is merely out of reach.
+		var err error
+		if content, err = a.fetchFrom(ctx, copied, f, open); !IsLost(err) {
+			failure = err
+		}
+	}
+	return content, failure
+}
+
+func (a *Archive) fetchFrom(ctx context.Context, store Store, f file, open opener) ([]byte, error) {
+	if store == nil {
 		return nil, f.fails(ErrNoStore)
 	}
 
@@ -174,9 +228,9 @@ func (a *Archive) fetch(ctx context.Context, f file, open opener) ([]byte, error
 		return nil, ctx.Err()
 	}
 
-	stored, err := a.store.Get(ctx, f.name)
+	stored, err := store.Get(ctx, f.name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, a.noteDamage(f.fails(a.whyMissing(ctx, f)))
+		return nil, a.noteDamage(f.fails(whyMissing(ctx, store, f)))
 	}
 	if errors.Is(err, ErrAltered) {
 		return nil, a.noteDamage(f.fails(err))
@@ -194,9 +248,9 @@ func (a *Archive) fetch(ctx context.Context, f file, open opener) ([]byte, error
 }
 
 // whyMissing distinguishes the loss of one file from a store that has nothing of this audit log, such as an empty mount point.
-func (a *Archive) whyMissing(ctx context.Context, f file) error {
+func whyMissing(ctx context.Context, store Store, f file) error {
 	ledger, _, _ := strings.Cut(f.name, "/")
-	if _, err := a.store.Get(ctx, ledger+"/"+labelFile); errors.Is(err, fs.ErrNotExist) {
+	if _, err := store.Get(ctx, ledger+"/"+labelFile); errors.Is(err, fs.ErrNotExist) {
 		return ErrElsewhere
 	}
 	return ErrMissing
@@ -260,5 +314,5 @@ func (a *Archive) Fresh() *Archive {
 	if a == nil {
 		return New(nil)
 	}
-	return &Archive{store: a.store, turns: a.turns}
+	return &Archive{store: a.store, copies: a.copies, backUp: a.backUp, turns: a.turns}
 }

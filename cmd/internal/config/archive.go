@@ -15,6 +15,7 @@ import (
 	"chancery/internal/egress"
 	"chancery/internal/exit"
 	"chancery/internal/period"
+	"chancery/ops/backup/sets"
 	"chancery/ops/publish"
 )
 
@@ -31,6 +32,8 @@ type ArchiveConfig struct {
 
 	// AllowNetworks lists the special-purpose networks, such as loopback or link-local, in which the bucket may be.
 	AllowNetworks []string `yaml:"allow_networks,omitempty"`
+
+	copies []archive.Store
 }
 
 // Place names the folder, or the bucket with its prefix.
@@ -75,7 +78,7 @@ func (c *ArchiveConfig) check() error {
 		return err
 	}
 
-	_, err = c.Open(&egress.Guard{})
+	_, err = c.place(&egress.Guard{})
 	return err
 }
 
@@ -103,28 +106,32 @@ func (c *ArchiveConfig) Risk() string {
 	}
 	if disk.Type == unix.TMPFS_MAGIC || disk.Type == unix.OVERLAYFS_SUPER_MAGIC {
 		return fmt.Sprintf("archive.folder %q is in memory or in a container's own layer; "+
-			"the only copy of old history would be lost with it",
+			"old history would be lost with it",
 			c.Folder)
 	}
 
 	return ""
 }
 
-// Open returns the archive. Without a folder or bucket, every read of it says so.
-func (c *ArchiveConfig) Open(g *egress.Guard) (*archive.Archive, error) {
-	switch {
-	case c.Folder != "":
-		return archive.New(archive.Folder(c.Folder)), nil
-	case c.S3 == nil:
-		return archive.New(nil), nil
+// place returns the folder or the bucket, or nil.
+func (c *ArchiveConfig) place(g *egress.Guard) (sets.Place, error) {
+	if c.Folder == "" && c.S3 == nil {
+		return nil, nil
 	}
 
-	target, err := c.S3.open(g)
+	d, err := DestinationConfig{Folder: c.Folder, S3: c.S3}.open(g)
 	if err != nil {
 		return nil, fmt.Errorf("archive.%w", err)
 	}
+	return d.Place, nil
+}
 
-	return archive.New(bucket{target}), nil
+// UseCopies has these settings and their later copies read from backups whatever the archive lacks.
+func (c *ArchiveConfig) UseCopies(copies []sets.Place) {
+	c.copies = nil
+	for _, place := range copies {
+		c.copies = append(c.copies, place)
+	}
 }
 
 // bucket is an [archive.Store] and a [sets.Place]. Neither replaces a file.
@@ -142,11 +149,20 @@ func (b bucket) Get(ctx context.Context, name string) ([]byte, error) {
 	return data, err
 }
 
-// OpenArchive returns the archive, whose bucket is reached as all other hosts are.
-func (c *Config) OpenArchive(network *egress.Network) (*archive.Archive, error) {
+// ArchivePlace returns the archive's folder or bucket, or nil. The bucket is reached as all other hosts are.
+func (c *Config) ArchivePlace(network *egress.Network) (sets.Place, error) {
 	g, err := Guard(network, "archive.allow_networks", c.Archive.AllowNetworks)
 	if err != nil {
 		return nil, err
 	}
-	return c.Archive.Open(g)
+	return c.Archive.place(g)
+}
+
+// OpenArchive returns the archive. Without a folder or bucket, every read of it says so.
+func (c *Config) OpenArchive(network *egress.Network) (*archive.Archive, error) {
+	place, err := c.ArchivePlace(network)
+	if err != nil {
+		return nil, err
+	}
+	return archive.New(place, c.Archive.copies...), nil
 }

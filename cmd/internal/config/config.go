@@ -114,7 +114,7 @@ type Config struct {
 	//	backup:
 	//	  encrypt_to: [/etc/chancery/recovery.key.pub]
 	//	  to:
-	//	    - {name: other-site, folder: /var/backups/chancery}
+	//	    - {name: other-site, folder: /mnt/other-site/chancery}
 	//	    - name: osaka
 	//	      s3: {endpoint: "https://s3.ap-northeast-3.amazonaws.com", region: ap-northeast-3, bucket: ca-backups}
 	Backup BackupConfig `yaml:"backup,omitempty"`

@@ -10,10 +10,9 @@ import (
 
 // Rehearsal is the outcome of [Site.Rehearse].
 type Rehearsal struct {
-	Found           []string // the database and journals that were used, and the backup HSMs that did not respond
-	Ledger          *LedgerPlan
-	Keys            *KeyProof // nil if no backup HSM is connected
-	ArchiveUntested bool      // some archive segments could not be read
+	Found  []string // the database and journals that were used, and the backup HSMs that did not respond
+	Ledger *LedgerPlan
+	Keys   *KeyProof // nil if no backup HSM is connected
 
 	// Failure says why a recovery would lose something that the backup should hold. It is nil if the rehearsal has passed.
 	Failure error
@@ -60,7 +59,7 @@ func (s *Site) Rehearse(ctx context.Context, maxAge time.Duration) (*Rehearsal, 
 		return nil, err
 	}
 
-	rehearsal := &Rehearsal{Found: slices.Concat(s.found(db, journals), unresponsive(tokens)), ArchiveUntested: len(db.unread) > 0}
+	rehearsal := &Rehearsal{Found: slices.Concat(s.found(db, journals), unresponsive(tokens))}
 	err = withSession(ctx, s.env, staged, func(r *session) error {
 		planned, err := r.plan(ctx, s.ledgerOptions(db, journals))
 		if err != nil {
@@ -82,6 +81,9 @@ func (s *Site) Rehearse(ctx context.Context, maxAge time.Duration) (*Rehearsal, 
 		return nil, err
 	}
 
+	for _, unread := range db.unread {
+		s.warnings = append(s.warnings, "the backup lacks "+unread)
+	}
 	rehearsal.Failure = s.evaluateRehearsal(rehearsal.Keys, tokens, maxAge)
 	return rehearsal, nil
 }

@@ -96,7 +96,10 @@ func (s *Site) leaveRoot(ctx context.Context) error {
 	if err := s.inputs.AddDestinations(ctx, destinations); err != nil {
 		return err
 	}
-	return s.findSecret()
+	if err := s.findSecret(); err != nil {
+		return err
+	}
+	return s.findArchive()
 }
 
 // makeJournalFolder makes the folder again if it was lost with the machine. Its owner is the server's user for all commands, so root

@@ -85,11 +85,12 @@ func (ap *applier) recover(ctx context.Context) (Result, error) {
 		return Result{}, err
 	}
 
-	// 3. The secret, the journals and the database.
+	// 3. The secret, the journals, the database and the archive.
 	notes, err := ap.installer().install(ctx, db, journals, checked)
 	if err != nil {
 		return Result{}, err
 	}
+	notes = append(notes, ap.restoreArchive(ctx)...)
 	audit.Failpoint("recovery-installed")
 
 	// 4. The recovery, with the replacement in its transaction.

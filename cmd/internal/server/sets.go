@@ -20,7 +20,7 @@ import (
 )
 
 // buildSets builds what backs up the database and the journals.
-func (s *openCA) buildSets(context.Context) error {
+func (s *openCA) buildSets(ctx context.Context) error {
 	destinations, err := s.cfg.BackupDestinations(s.network)
 	if err != nil {
 		return err
@@ -30,6 +30,11 @@ func (s *openCA) buildSets(context.Context) error {
 		return err
 	}
 	anchor, _, err := s.cfg.Anchors()
+	if err != nil {
+		return err
+	}
+
+	archived, err := s.cfg.ArchivePlace(s.network)
 	if err != nil {
 		return err
 	}
@@ -45,12 +50,13 @@ func (s *openCA) buildSets(context.Context) error {
 		CopyDatabase: func(ctx context.Context, file string) error { return dbstore.Copy(ctx, s.cfg.Database, file) },
 		WorkDir:      s.cfg.BackupWorkDir(),
 		Redo:         s.db,
+		Archive:      archived,
 		Checkpoint:   s.newestCheckpoint,
 		Damage:       s.damage,
 		Disasters:    s.disasters,
 		Protected:    func() time.Time { return time.Unix(s.db.Protection().Adopted, 0) },
 	}
-	s.sets = sets.NewKeeper(sets.Config{
+	s.sets = sets.NewKeeper(ctx, sets.Config{
 		Source:       source,
 		Destinations: destinations,
 		Keys:         s.cfg.Backup.Keys,
@@ -58,6 +64,7 @@ func (s *openCA) buildSets(context.Context) error {
 		StateDir:     filepath.Dir(s.cfg.Ledger.Journal),
 		Log:          s.log,
 	})
+	s.db.DB().Archive().BackUpWith(s.sets.BackUpArchived)
 	return nil
 }
 

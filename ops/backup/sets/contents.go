@@ -49,6 +49,7 @@ type Source struct {
 	CopyDatabase func(ctx context.Context, file string) error
 	WorkDir      string
 	Redo         RedoLog
+	Archive      Place // nil: there is none
 
 	// Checkpoint returns the audit log's newest signed checkpoint.
 	Checkpoint func(ctx context.Context) (string, error)

@@ -8,6 +8,7 @@
 //	000042-20261230T120000Z-9f3a/update-000000-5c1e         what the database and the journals have gained since
 //	000042-20261230T120000Z-9f3a/copies/                    the label and the updates again
 //	000042-20261230T120000Z-9f3a/checkpoints/000001         the audit log's newest checkpoint then, in clear
+//	archive-8e21c04b77d3a950/                               the audit log's archive; see archive.go
 //
 // The number counts the sets of a place, so that a wrong clock cannot hide the newest. No file is ever changed.
 //
@@ -21,6 +22,6 @@
 // [Keeper] and [Watcher] are the server's side. [Find] and [Set.Unpack] are the side of a recovery.
 //
 // Somebody who can delete from the destination can hide the last updates or whole sets, and with them revocations of access; the
-// officers see the date of the last update. Without the whole archive, a recovery verifies the missing history only by its summaries,
+// officers see when the database ends. Without the whole archive, a recovery verifies the missing history only by its summaries,
 // and does not check personal values.
 package sets

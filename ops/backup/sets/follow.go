@@ -17,17 +17,17 @@ const (
 	quietInterval = 20 * time.Second
 )
 
-// every calls fn at each [followInterval] until ctx is done.
+// every calls fn now and at each [followInterval], until ctx is done.
 func every(ctx context.Context, fn func()) {
 	ticker := time.NewTicker(followInterval)
 	defer ticker.Stop()
 
 	for {
+		fn()
 		select {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
-			fn()
 		}
 	}
 }

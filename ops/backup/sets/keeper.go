@@ -73,10 +73,17 @@ type Keeper struct {
 }
 
 // NewKeeper returns a keeper that continues the sets which it wrote before a restart.
-func NewKeeper(cfg Config) *Keeper {
+func NewKeeper(ctx context.Context, cfg Config) *Keeper {
+	ctx, cancel := context.WithTimeout(ctx, followInterval) // a share may hang
+	defer cancel()
+
 	k := &Keeper{cfg: cfg, needsSet: make(chan struct{}, 1)}
+	disasters, unknown := cfg.Source.Disasters(ctx) // each check reports the error
 	for _, d := range cfg.Destinations {
-		k.sites = append(k.sites, openSite(d, cfg.StateDir, cfg.Source.Node))
+		s := openSite(d, cfg.StateDir, cfg.Source.Node)
+		s.outdated = s.has.Ledger != cfg.Source.Ledger || unknown == nil && s.has.Disasters != disasters
+		s.locate(ctx)
+		k.sites = append(k.sites, s)
 	}
 	return k
 }
@@ -110,9 +117,11 @@ func (k *Keeper) Run(ctx context.Context) error {
 	defer running.Wait()
 	for _, s := range k.sites {
 		running.Go(func() {
-			k.update(ctx, s, false)
 			every(ctx, func() { k.update(ctx, s, false) })
 		})
+		if k.cfg.Source.Archive != nil {
+			running.Go(func() { k.followArchive(ctx, s) })
+		}
 	}
 	running.Go(func() {
 		every(ctx, func() { _ = k.trimRedo(ctx, time.Now()) }) // other checks report a database that fails

@@ -18,9 +18,9 @@ type RedoLog interface {
 }
 
 const (
-	// redoKept is how long the database keeps records for a destination that fails, or for a node that has stopped. Later, a new set is due.
+	// redoKept is how long the database keeps records for a destination that fails, or for a node that has stopped.
 	redoKept = 15 * time.Minute
-	// redoBacklog is how many records it keeps longer than that, for up to a day. They catch up sooner than the snapshot of a large database.
+	// redoBacklog is how many records it keeps longer than that, for up to a day, because they catch up sooner than a new set.
 	redoBacklog = 20_000
 )
 

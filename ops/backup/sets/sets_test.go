@@ -71,7 +71,7 @@ func newNode(t *testing.T) *node {
 	return n
 }
 
-func (n *node) restart() { n.keeper = NewKeeper(n.cfg) }
+func (n *node) restart() { n.keeper = NewKeeper(n.Context(), n.cfg) }
 
 func (n *node) write(file, text string) {
 	f, err := os.OpenFile(filepath.Join(n.cfg.StateDir, file), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)

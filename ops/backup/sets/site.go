@@ -73,6 +73,7 @@ type site struct {
 	mu       sync.Mutex
 	has      progress
 	observed State // the fields that has lacks
+	outdated bool  // has is of the history before a recovery
 }
 
 // openSite reads the progress of a destination. If that is missing, damaged or about another place, a new set is due.
@@ -88,10 +89,6 @@ func openSite(d Destination, stateDir, node string) *site {
 		s.has = progress{}
 	}
 	s.observed.Complete = cmp.Or(s.has.Behind, time.Now())
-
-	ctx, cancel := context.WithTimeout(context.Background(), followInterval)
-	defer cancel()
-	s.locate(ctx)
 	return s
 }
 
@@ -151,7 +148,14 @@ func (s *site) begin(set string, p progress, after time.Time) error {
 		s.noteComplete(after)
 	}
 	s.setUpdateFailure(nil)
-	return s.save(p)
+	if err := s.save(p); err != nil {
+		return err
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.outdated = false
+	return nil
 }
 
 // errEmptied means that a folder has none of its sets.
@@ -304,6 +308,10 @@ func (s *site) state() State {
 
 	st := s.observed
 	st.Name = s.Name
+	if s.outdated {
+		return st
+	}
+
 	st.Set = s.has.Set
 	st.Made = s.has.Made
 	st.Size = s.has.Size

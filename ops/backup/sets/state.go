@@ -21,6 +21,8 @@ type State struct {
 
 	Complete  time.Time // it has every change up to this time
 	UpdateErr error     // why the last update could not be sent
+
+	ArchiveErr error // why it may lack files of the archive
 }
 
 // MaxLoss is how soon a backup must have a change.
@@ -28,10 +30,11 @@ const MaxLoss = time.Minute
 
 // The errors of [State.Restorable], besides those of the destination.
 var (
-	ErrNoSet    = errors.New("no backup has been written there yet")
-	ErrUnsound  = errors.New("its newest backup holds a damaged database")
-	ErrBehind   = errors.New("it lacks the changes of more than a minute")
-	ErrSameDisk = errors.New("it is on the CA's own disk")
+	ErrNoSet     = errors.New("no backup has been written there yet")
+	ErrUnsound   = errors.New("its newest backup holds a damaged database")
+	ErrBehind    = errors.New("it lacks the changes of more than a minute")
+	ErrNoArchive = errors.New("it lacks part of the archive")
+	ErrSameDisk  = errors.New("it is on the CA's own disk")
 )
 
 // Restorable returns nil if the destination would bring back the database after the loss of this machine, with all changes but those of
@@ -47,6 +50,8 @@ func (st State) Restorable(now time.Time) error {
 		return ErrUnsound
 	case now.Sub(st.Complete) > MaxLoss:
 		return ErrBehind
+	case st.ArchiveErr != nil:
+		return ErrNoArchive
 	case st.SameDisk:
 		return ErrSameDisk
 	}

@@ -38,6 +38,17 @@ func TestOnlyACurrentSetElsewhereIsRestorable(t *testing.T) {
 	expect.ErrorIs(t, "with a damaged database", n.restorable(0), ErrUnsound)
 }
 
+func TestSetFromBeforeARecoveryIsNotRestorable(t *testing.T) {
+	n := newNode(t)
+	n.backUp()
+	n.past.Recoveries++
+	n.restart()
+	expect.ErrorIs(t, "after a recovery", n.restorable(0), ErrNoSet)
+
+	n.backUp()
+	expect.Outcome(t, "with a new set", n.restorable(0), "")
+}
+
 func TestJournalsAloneDoNotKeepASetCurrent(t *testing.T) {
 	n := newNode(t)
 	set := n.backUp()

@@ -44,7 +44,7 @@ func writeCommand() *cobra.Command {
 			"set up backups, run chancery backup new-key and add to the configuration file:\n\n" +
 			"  backup:\n" +
 			"    encrypt_to: [/etc/chancery/recovery.key.pub]\n" +
-			"    to: [{name: other-site, folder: /var/backups/chancery}]",
+			"    to: [{name: other-site, folder: /mnt/other-site/chancery}]",
 		Args: command.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			progress := command.ProgressOf(c)

@@ -13,11 +13,13 @@ import (
 	"chancery/cmd/internal/cli/command"
 	"chancery/cmd/internal/config"
 	"chancery/cmd/internal/database"
+	"chancery/cmd/internal/recovery"
 	"chancery/cmd/internal/recovery/inputs"
 	"chancery/cmd/internal/server"
 	"chancery/dbstore/protection"
 	"chancery/internal/exit"
 	"chancery/internal/plaintext"
+	"chancery/ops/backup/sets"
 	"chancery/ops/health"
 )
 
@@ -32,7 +34,8 @@ func auditRepairCommand() *cobra.Command {
 			"  chancery audit repair /mnt/backups --key recovery.key",
 		Long: "Rewrites the tables that grant and revoke access from the copy that the database secret protects, and rebuilds the\n" +
 			"indexes and counts. With --key it also takes missing and modified rows from the newest backup, if the database secret\n" +
-			"and the audit log prove them. You can instead name a folder of backups, or a copy of a SQLite database.\n\n" +
+			"and the audit log prove them. You can instead name a folder of backups, or a copy of a SQLite database. Files\n" +
+			"that the archive has lost come back from the backups too.\n\n" +
 			"A repair needs no vote, and undoes no revocation. Stop this node's server first. Exit code 7 if damage remains.",
 		Args: cobra.ArbitraryArgs,
 		RunE: func(c *cobra.Command, paths []string) error {
@@ -70,11 +73,17 @@ func repairDatabase(c *cobra.Command, cfg *config.Config, options server.Options
 	if errors.Is(err, audit.ErrTampered) && !rolledBack {
 		return exit.Errorf(exit.Verify, "%w. %s", err, remedy)
 	}
+	if errors.Is(err, audit.ErrCorrupt) { // new indexes have not helped
+		return exit.Errorf(exit.Verify, "%w. Check the disk, and then restore the database with chancery recover", err)
+	}
 	if err != nil {
 		return err
 	}
 
 	out := c.OutOrStdout()
+	if repaired.Indexes {
+		plaintext.Printf(out, "The database file had damaged indexes, and was written again from its rows. Check the disk.\n")
+	}
 	if len(repaired.Tables) > 0 {
 		plaintext.Printf(out, "Repaired these tables: %s\n", strings.Join(repaired.Tables, ", "))
 	}
@@ -82,6 +91,9 @@ func repairDatabase(c *cobra.Command, cfg *config.Config, options server.Options
 		plaintext.Printf(out, "Rebuilt the derived tables: %s\n", strings.Join(repaired.Rebuilt, ", "))
 	}
 
+	if err := repairArchive(c, cfg); err != nil {
+		return err
+	}
 	if err := checkCanSign(c.Context(), cfg, remedy); err != nil {
 		return err
 	}
@@ -92,17 +104,43 @@ func repairDatabase(c *cobra.Command, cfg *config.Config, options server.Options
 	return plaintext.Printf(out, "The database agrees with its audit log. Restart all nodes.\n")
 }
 
+// repairArchive needs no recovery key, because the database secret decrypts the archive's copies.
+func repairArchive(c *cobra.Command, cfg *config.Config) error {
+	ledger, err := ledgerID(c.Context(), cfg)
+	if err != nil {
+		return err
+	}
+	destinations, err := destinationsOf(cfg)
+	if err != nil {
+		return err
+	}
+
+	var places []sets.Place
+	for _, d := range destinations {
+		places = append(places, d.Place)
+	}
+	restored, err := recovery.RestoreArchive(c.Context(), cfg, ledger, places)
+	if restored > 0 {
+		plaintext.Printf(c.OutOrStdout(), "Files of the archive that were restored from the backups: %d\n", restored)
+	}
+	return err
+}
+
+func destinationsOf(cfg *config.Config) ([]sets.Destination, error) {
+	network, err := cfg.Network(true)
+	if err != nil {
+		return nil, err
+	}
+	return cfg.BackupDestinations(network)
+}
+
 // withBackups calls fn with SQLite copies of the database: those that the operator has named, or else the newest sound backup.
 func withBackups(c *cobra.Command, cfg *config.Config, search inputs.Search, fn func(backups []string) error) (err error) {
 	ctx := c.Context()
 	if search.Ledger, err = ledgerID(ctx, cfg); err != nil {
 		return err
 	}
-	network, err := cfg.Network(true)
-	if err != nil {
-		return err
-	}
-	destinations, err := cfg.BackupDestinations(network)
+	destinations, err := destinationsOf(cfg)
 	if err != nil {
 		return err
 	}

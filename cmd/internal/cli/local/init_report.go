@@ -182,7 +182,8 @@ func lacks(cfg *config.Config, userList quorum.UserList, made server.Created) (l
 		lacks = append(lacks, "daily backups of its database: see chancery backup --help")
 	}
 	if cfg.BacksUpToOwnDisk() {
-		lacks = append(lacks, "backups on another disk, so they are lost with this one: add a bucket or a mount of another site to backup.to")
+		lacks = append(lacks, "backups on another disk, so they are lost with this one: "+
+			"add a bucket or a mount of another site to backup.to")
 	}
 
 	switch {

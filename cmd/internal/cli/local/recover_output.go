@@ -77,9 +77,6 @@ func formatRehearsal(r *recovery.Rehearsal) string {
 	}
 
 	if r.Failure == nil {
-		if r.ArchiveUntested {
-			b.WriteString("\nThe archive was not tested in full; use --config with a configuration file that says where it is.")
-		}
 		plaintext.Printf(&b, "\nThe CA could be recovered from this backup. %s\n", keys)
 	}
 	return strings.TrimPrefix(b.String(), "\n")

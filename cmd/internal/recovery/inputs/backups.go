@@ -95,6 +95,18 @@ func (r *Set) AddDestinations(ctx context.Context, destinations []sets.Destinati
 	return ctx.Err()
 }
 
+// Places returns the folders and buckets that have backups of this CA.
+func (r *Set) Places() (places []sets.Place) {
+	seen := map[string]bool{}
+	for _, c := range r.candidates {
+		if !seen[c.in] {
+			places = append(places, c.Place)
+		}
+		seen[c.in] = true
+	}
+	return places
+}
+
 // hasSearched reports whether all backups in a folder have been found already.
 func (r *Set) hasSearched(folder string) bool {
 	info, err := os.Stat(folder)
