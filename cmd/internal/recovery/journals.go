@@ -20,8 +20,9 @@ type chosenJournals struct {
 	own    *inputs.Journals // a backup of them, to be put in their place; nil: none
 	others []inputs.Journals
 
-	notes    []string // for the officers
-	followed bool     // a backup that was kept current is among them
+	notes    []string  // for the officers
+	followed bool      // a backup that was kept current is among them
+	updated  time.Time // when the most current one got its last update
 }
 
 // chooseJournals sorts what was found.
@@ -39,8 +40,7 @@ func (s *Site) chooseJournals(db *candidateDatabase) (j chosenJournals) {
 		}
 		if ofBackup && !j.followed {
 			j.followed = true
-			updated := found.Updated.Format(time.RFC3339)
-			j.notes = append(j.notes, "any change after the backup's last update, at "+updated+", that no journal has")
+			j.updated = found.Updated
 		}
 
 		switch {

@@ -22,7 +22,7 @@ import (
 type LedgerResult struct {
 	AlreadyApplied bool // an earlier run was complete, so only the HSMs were told again, and the other fields are empty
 
-	Back, NotBack           []string // the lost changes in the request; empty if an earlier run or another node has replayed them
+	Back, NotBack           []string // the lost changes in the request; Back is empty if an earlier run or another node has replayed them
 	LocalBack, LocalNotBack []string // the lost changes that only this node's journal has
 
 	EntriesLost   bool
@@ -86,9 +86,9 @@ func (a *approvedRecovery) apply(ctx context.Context, options applyOptions) (*Le
 		result.NotBack = replayed.NotBack
 	}
 
-	// The warnings ask for steps after the recovery, so the result repeats them.
-	warnings := slices.DeleteFunc(slices.Clone(a.decided.NotBack), func(line string) bool { return !strings.HasPrefix(line, "WARNING") })
-	result.NotBack = slices.Concat(warnings, without(result.NotBack, warnings))
+	// The request also has the losses that no replay shows, and the warnings that ask for further steps.
+	result.NotBack = slices.Concat(a.decided.NotBack, without(result.NotBack, a.decided.NotBack))
+	hasWarning := slices.ContainsFunc(a.decided.NotBack, func(line string) bool { return strings.HasPrefix(line, "WARNING") })
 
 	// 4. What only this node knows, and the serials.
 	local := policies().Gather(a.loss)
@@ -101,7 +101,7 @@ func (a *approvedRecovery) apply(ctx context.Context, options applyOptions) (*Le
 	result.LocalNotBack = without(replayed.NotBack, a.decided.NotBack)
 
 	serials := slices.Concat(local.Serials, a.signed.Serials)
-	if result.EntriesLost || len(result.LocalNotBack) > 0 || len(warnings) > 0 {
+	if result.EntriesLost || len(result.LocalNotBack) > 0 || hasWarning {
 		if err := a.keepLosses(ctx, slices.Concat(a.decided.NotBack, result.LocalNotBack), serials); err != nil {
 			return nil, fmt.Errorf("listing the losses: %w", err)
 		}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"chancery/admin"
 	"chancery/admin/quorum"
@@ -38,6 +39,7 @@ type LedgerOptions struct {
 	Journals []inputs.Journals // of other nodes
 	Loss     LossEvidence
 
+	isCopy  bool     // the database is not the one that the server has used
 	caveats []string // what the officers must know besides what the journals show
 }
 
@@ -121,6 +123,14 @@ func (r *session) plan(ctx context.Context, options LedgerOptions) (p plannedRec
 		return p, err
 	}
 
+	if p.provesLoss() || options.isCopy {
+		line, err := r.describeEnd(ctx, p.loss.Common)
+		if err != nil {
+			return p, err
+		}
+		options.caveats = append(options.caveats, line)
+	}
+
 	p.notBack = slices.Concat(options.caveats, blindSpots(p.loss.Common, losses), p.NotBack)
 	if lost := p.loss.Known - p.loss.Common; lost > 0 {
 		p.notBack = append(p.notBack, fmt.Sprintf("the audit log's last entries (at least %d), and changes from that period that are not "+
@@ -133,6 +143,16 @@ func (r *session) plan(ctx context.Context, options LedgerOptions) (p plannedRec
 		p.notBack = append(p.notBack, unknownLoss)
 	}
 	return p, r.checkOfficers(p.loss, p.Outcome)
+}
+
+// describeEnd says since when changes are lost. Transactions have one order, so the database has all changes up to its last entry. The
+// time of a backup's last update would be too late, because that may have had only journals.
+func (r *session) describeEnd(ctx context.Context, entries uint64) (string, error) {
+	last, err := r.ledger.Leaf(ctx, max(entries, 1)-1)
+	if err != nil {
+		return "", fmt.Errorf("reading the last entry: %w", err)
+	}
+	return "any change after " + last.Time.UTC().Format(time.RFC3339) + ", when the database ends, that is not listed as restored", nil
 }
 
 // addRollbackProof widens a loss by the checkpoint that has stopped this node, if there is one. It reports whether that changed the loss.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"chancery/admin"
 	"chancery/cmd/internal/server"
@@ -88,7 +89,7 @@ func (s *Site) planRecovery(ctx context.Context, db *candidateDatabase, tokens [
 
 // ledgerOptions returns options that always continue: the operator has called this a disaster, even if no journal proves it.
 func (s *Site) ledgerOptions(db *candidateDatabase, journals chosenJournals) LedgerOptions {
-	options := LedgerOptions{Journals: journals.others, Loss: LossAssumed}
+	options := LedgerOptions{Journals: journals.others, Loss: LossAssumed, isCopy: !db.inPlace()}
 	if journals.followed {
 		options.Loss = lossAfterBackup
 	}
@@ -97,6 +98,11 @@ func (s *Site) ledgerOptions(db *candidateDatabase, journals chosenJournals) Led
 		options.caveats = append(options.caveats, "WARNING: "+warning)
 	}
 	options.caveats = slices.Concat(options.caveats, db.unread, journals.notes)
+
+	if journals.followed && !journals.local && options.isCopy {
+		options.caveats = append(options.caveats, fmt.Sprintf("an unknown number of certificates and revocations after %s, when the "+
+			"journals end; repeat those revocations", journals.updated.UTC().Format(time.RFC3339)))
+	}
 	return options
 }
 
