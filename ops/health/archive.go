@@ -70,8 +70,9 @@ func (e backupChecks) archive() {
 	if damaged := e.Archive.Damaged; len(damaged) > 0 {
 		e.add(healthcheck.Finding{
 			Kind: ArchiveDamaged, Severity: healthcheck.Warning, Subject: "archive",
-			Text:   phrase.Of("Parts of the archive are damaged (%d), starting with %s", len(damaged), damaged[0]),
-			Remedy: phrase.Of("Restore the file from a copy or an earlier version; the server detects it within a minute"),
+			Text: phrase.Of("Parts of the archive are damaged (%d), starting with %s", len(damaged), damaged[0]),
+			Remedy: phrase.Of("Move any altered file away. Then stop this node, and run %s, which takes the files from the backups",
+				"chancery audit repair"),
 		})
 	}
 }

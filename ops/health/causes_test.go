@@ -40,6 +40,20 @@ func TestOneCauseGivesOneFinding(t *testing.T) {
 	}{
 		"signer stopped":   {func(f *facts) { stopHSMs(f, protocol.ErrSigner) }, "no-hsm HSMs!", "systemctl restart chancery-hsm"},
 		"HSMs unreachable": {func(f *facts) { stopHSMs(f, protocol.ErrToken) }, "no-hsm HSMs!", "chancery recover"},
+		"signer's files lost": {func(f *facts) {
+			stopHSMs(f, protocol.ErrSigner)
+			f.Signer.LacksFiles = true
+			f.SigningLimits.Unread = errors.New("no such file")
+		}, "no-hsm HSMs!", "chancery hsm trust"},
+		"damaged index": {func(f *facts) {
+			f.Alarms = []integrity.Alarm{{Closed: true, Err: audit.ErrCorrupt}}
+			f.Unwritten = audit.ErrUnavailable
+			f.Protection.Unchecked = audit.ErrCorrupt
+			f.Sets = []sets.State{{Name: "osaka", Err: audit.ErrCorrupt}}
+		}, "database-damaged database!", "chancery audit repair"},
+		"damaged rows": {func(f *facts) {
+			f.Alarms = []integrity.Alarm{{Closed: true, Err: audit.ErrCorruptRows}}
+		}, "database-damaged database!", "chancery recover"},
 		"card generating a key": {func(f *facts) {
 			stopHSMs(f, nil)
 			f.HSMs[0].Paused = true

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery/api"
+	"chancery/audit"
 	"chancery/audit/integrity"
 	"chancery/feature/healthcheck"
 	"chancery/internal/event"
@@ -73,7 +74,7 @@ func (e serverChecks) damagedTables() {
 		if !slices.ContainsFunc(p.Damaged, isOtherTable) {
 			finding.Err = errDamagedTables
 		}
-	case p.Unchecked != nil:
+	case p.Unchecked != nil && !errors.Is(p.Unchecked, audit.ErrCorrupt): // see [DatabaseDamaged]
 		finding.Text = phrase.Of("The tables of the database cannot be checked: %s", p.Unchecked)
 		finding.Err = p.Unchecked
 	default:

@@ -87,6 +87,13 @@ var (
 		Name: "database", Job: healthcheck.Server, Event: event.ServerProblem, NotificationSubject: "database at {node}",
 	}
 
+	// DatabaseDamaged reports that pages of the SQLite file are damaged, usually by a failing disk. Only CRLs are signed, and no new
+	// snapshot is backed up. `chancery audit repair` rebuilds damaged indexes, and damaged rows need `chancery recover`. See
+	// docs/operating/recovery.md.
+	DatabaseDamaged = &healthcheck.Kind{
+		Name: "database-damaged", Job: healthcheck.Server, Event: event.ServerProblem, NotificationSubject: "database file at {node}",
+	}
+
 	// DiskFull reports that a disk is full, so nothing can be recorded or signed. See docs/operating/troubleshooting.md.
 	DiskFull = &healthcheck.Kind{
 		Name: "disk-full", Job: healthcheck.Server, Event: event.ServerProblem, NotificationSubject: "writing {subject} at {node}",
@@ -121,6 +128,9 @@ func (e serverChecks) readiness() {
 	for _, a := range e.Alarms {
 		f := alarmFinding(a)
 		switch {
+		case a.Closed && errors.Is(a.Err, audit.ErrCorrupt):
+			explained = true
+			f = damagedFileFinding(a.Err)
 		case a.Closed:
 			explained = true
 			f.Kind, f.Part = LedgerClosed, "ledger"
@@ -222,6 +232,9 @@ func (e serverChecks) noHSM() {
 		cause.Err = fmt.Errorf("%w: %w", f.Err, d.Err)
 		e.add(cause)
 		f.Explains = nil
+	case e.someHSMFailsWith(protocol.ErrSigner) && e.Signer.LacksFiles:
+		f.Text = phrase.Of("The signer has lost its files, so no HSM can sign")
+		f.Remedy = phrase.Of("Mount its disk. If that is lost: %s", "sudo chancery hsm trust --ledger ID")
 	case e.someHSMFailsWith(protocol.ErrSigner):
 		f.Text = phrase.Of("The signer is not available, so no HSM can sign")
 		f.Remedy = phrase.Of("Read its log, then: %s", "sudo systemctl restart chancery-hsm")
@@ -259,6 +272,23 @@ func databaseFinding(err error, unwritten bool) healthcheck.Finding {
 	}
 
 	return f
+}
+
+func damagedFileFinding(damage error) healthcheck.Finding {
+	return healthcheck.Finding{
+		Kind: DatabaseDamaged, Subject: "database", Part: "ledger", Explains: append([]error{audit.ErrCorrupt}, withoutAuditLog...),
+		Text:   phrase.Of("Only CRLs are signed: %s", damage),
+		Remedy: phrase.Of("Check the disk. Then stop this node, and run %s", RepairOfPages(damage)),
+		Public: "the database file is damaged, and only CRLs are signed",
+	}
+}
+
+// RepairOfPages returns the command that repairs an [audit.ErrCorrupt].
+func RepairOfPages(damage error) string {
+	if errors.Is(damage, audit.ErrCorruptRows) {
+		return "chancery recover --ledger ID --key FILE"
+	}
+	return "chancery audit repair"
 }
 
 func alarmFinding(a integrity.Alarm) healthcheck.Finding {

@@ -30,7 +30,7 @@ var (
 		Name: "backup-same-disk", Job: healthcheck.Restore, Event: event.BackupIncomplete, NotificationSubject: "backups of {node}",
 	}
 
-	// SetBehind reports that changes have not reached a backup destination for a minute. See
+	// SetBehind reports that changes have not reached a backup destination for a minute, or that it lacks part of the archive. See
 	// docs/operating/backup.md.
 	SetBehind = &healthcheck.Kind{
 		Name: "backup-behind", Job: healthcheck.Restore, Event: event.BackupOld, NotificationSubject: "updates from {node} to {subject}",
@@ -76,7 +76,7 @@ func (e backupChecks) databaseBackups() {
 func (e backupChecks) destination(st sets.State) {
 	warn := func(kind *healthcheck.Kind, text, remedy phrase.Phrase) {
 		e.add(healthcheck.Finding{Kind: kind, Severity: healthcheck.Warning, Subject: st.Name, Text: text, Remedy: remedy,
-			Err: cmp.Or(st.Err, st.UpdateErr)})
+			Err: cmp.Or(st.Err, st.UpdateErr, st.ArchiveErr)})
 	}
 	remedy := phrase.Of("Fix the cause, then: %s", "chancery backup")
 
@@ -97,6 +97,9 @@ func (e backupChecks) destination(st sets.State) {
 		cause := cmp.Or(st.UpdateErr, errSlow)
 		warn(SetBehind, phrase.Of("The backup in %s lacks the changes since %s: %s", st.Name, moment(st.Complete), cause),
 			bucketRemedy(cause, remedy))
+	case errors.Is(why, sets.ErrNoArchive):
+		warn(SetBehind, phrase.Of("The backup in %s may lack part of the archive: %s", st.Name, st.ArchiveErr),
+			bucketRemedy(st.ArchiveErr, phrase.Of("Fix the cause, if any; the server tries again within a minute")))
 	case why == nil, errors.Is(why, sets.ErrSameDisk):
 		if overdue {
 			warn(SetOld, phrase.Of("No backup has reached %s for two days", st.Name), phrase.Literal("chancery backup"))
@@ -104,7 +107,8 @@ func (e backupChecks) destination(st sets.State) {
 	case st.Set == "":
 		warn(SetOld, phrase.Of("No backup can be written to %s: %s", st.Name, why), bucketRemedy(why, remedy))
 	case e.Now.Sub(st.Complete) > sets.MaxLoss:
-		warn(SetOld, phrase.Of("The backup in %s lacks the changes since %s: %s", st.Name, moment(st.Complete), why), bucketRemedy(why, remedy))
+		warn(SetOld, phrase.Of("The backup in %s lacks the changes since %s: %s", st.Name, moment(st.Complete), why),
+			bucketRemedy(why, remedy))
 	default:
 		warn(SetOld, phrase.Of("The last backup in %s is from %s, and the next one fails: %s", st.Name, healthcheck.Date(st.Made), why),
 			bucketRemedy(why, remedy))

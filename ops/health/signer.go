@@ -1,6 +1,10 @@
 package health
 
 import (
+	"errors"
+	"io/fs"
+	"os"
+
 	"chancery/feature/healthcheck"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/protocol/follower"
@@ -40,7 +44,8 @@ var (
 		Name: "so-pin-left", Job: healthcheck.Security, Event: event.ServerProblem, NotificationSubject: "HSM {subject} at {node}",
 	}
 
-	// SignerUnread reports that the server cannot read the signer's record of refused requests. See docs/operating/signer.md.
+	// SignerUnread reports that the server cannot read the signer's record of refused requests, or its signing limits. See
+	// docs/operating/signer.md.
 	SignerUnread = &healthcheck.Kind{
 		Name: "signer-unread", Job: healthcheck.Server, Event: event.ServerProblem, NotificationSubject: "signer of {node}",
 	}
@@ -52,6 +57,7 @@ type Signer struct {
 	StraySOPINs []sopins.Stray  // in production
 	Refused     refusals.Record // what no operator has acknowledged yet
 	Stopped     bool            // it signs only CRLs and checkpoints
+	LacksFiles  bool            // nothing in its folder says which CA it serves
 	Unread      error           // why the signer's state is not known
 }
 
@@ -59,6 +65,9 @@ type Signer struct {
 func readSigner(folder protocol.SignerFolder, dev bool) (s Signer) {
 	s.Refused, s.Unread = refusals.Read(folder)
 	s.Stopped = s.Unread == nil && follower.Stopped(folder, keyuse.KindCertificate) != nil
+
+	_, err := os.Stat(folder.Authority())
+	s.LacksFiles = errors.Is(err, fs.ErrNotExist)
 	if dev {
 		return s
 	}

@@ -2,10 +2,15 @@ package health
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 
 	"chancery/admin/adminapi"
 	"chancery/api"
+	"chancery/feature/healthcheck"
+	"chancery/hsmstore/protocol"
+	"chancery/internal/phrase"
 )
 
 // SigningLimitSource compares the signing limits that officers have approved with the limits that the policies need.
@@ -18,6 +23,8 @@ type SigningLimitSource interface {
 type SigningLimits struct {
 	Lacking   bool // there is a signer, and it has none
 	Differing int  // entries that a request for the signing limits would change
+
+	Unread error // why the signer's file of them cannot be read
 }
 
 func (p *Parts) readSigningLimits(ctx context.Context, s *Stored) error {
@@ -26,6 +33,10 @@ func (p *Parts) readSigningLimits(ctx context.Context, s *Stored) error {
 	}
 
 	report, err := p.SigningLimits.Report(ctx)
+	if unread, ofFile := errors.AsType[*fs.PathError](err); ofFile {
+		s.SigningLimits.Unread = unread
+		return nil
+	}
 	if err != nil {
 		return fmt.Errorf("reading the signing limits: %w", err)
 	}
@@ -37,6 +48,15 @@ func (p *Parts) readSigningLimits(ctx context.Context, s *Stored) error {
 // that nobody uses, and without any, the CRLs have findings of their own.
 func (e serverChecks) signingLimits() {
 	const remedy = "chancery hsm ceilings propose"
+
+	if err := e.SigningLimits.Unread; err != nil {
+		e.add(healthcheck.Finding{
+			Kind: SignerUnread, Severity: healthcheck.Broken, Subject: "signing limits", Err: protocol.ErrSigner,
+			Text:   phrase.Of("The signer's signing limits cannot be read: %s", err),
+			Remedy: phrase.Literal("sudo chancery-hsm status"),
+		})
+		return
+	}
 
 	if e.SigningLimits.Lacking {
 		e.report.Notes = append(e.report.Notes, api.Note{

@@ -41,7 +41,9 @@ func newBackedUp(t testing.TB, database string, nodes int, destination string, m
 	return b
 }
 
-func toFolder(folder string) string { return fmt.Sprintf("{name: other-site, folder: %s, copied_elsewhere: true}", folder) }
+func toFolder(folder string) string {
+	return fmt.Sprintf("{name: other-site, folder: %s, copied_elsewhere: true}", folder)
+}
 
 // recoverOn runs chancery recover with a node's settings.
 func (b *backedUp) recoverOn(node *site.KMS, want int, args ...string) string {
@@ -449,22 +451,35 @@ func TestP12SiteLostWithItsArchive(t *testing.T) {
 	tier.Real(t)
 	t.Parallel()
 	folder := t.TempDir()
-	b := newBackedUp(t, "", 1, toFolder(t.TempDir()), "ledger:\n  sweep: 200ms\n"+fmt.Sprintf(archiveSettings, folder))
+	backups := t.TempDir()
+	b := newBackedUp(t, "", 1, toFolder(backups), "ledger:\n  sweep: 200ms\n"+fmt.Sprintf(archiveSettings, folder))
 	b.happen(b.rotation, b.machineRevoked())
-	(&archiving{KMS: b.KMS, folder: folder}).archiveAll(b.app)
+	a := &archiving{KMS: b.KMS, folder: folder}
+	a.archiveAll(b.app)
 	b.Stop()
 
 	b.Check(errors.Join(os.RemoveAll(folder), os.Mkdir(folder, 0o700)))
 	b.remove(b.KMS, "hsm/*/tokens/*", "chancery.db*", "journal")
-	expect.Contains(t, "the plan", b.plan(), "which the archive cannot supply")
+	b.verify(0)
+	said := b.plan()
+	expect.Lacks(t, "the plan", said, "which the archive cannot supply")
+	b.AuditorArgs = append(b.AuditorArgs, "--replacement-key", checkpointKeyIn(said))
 	b.signFile(b.request)
-	b.carryOut(0)
+	expect.Contains(t, "the result", b.carryOut(0), "Files of the archive that were restored")
 
 	b.Start()
-	for _, check := range b.checks {
-		check(b.KMS)
-	}
-	b.statusComes(0, func(out string) bool { return strings.Contains(out, "The archive cannot be used") })
+	b.holds(b.KMS)
+	b.Command(0, "backup")
+	b.Stop()
+
+	// A single file needs no vote.
+	b.Check(os.Remove(a.file("tile/entries/000")))
+	expect.Contains(t, "the repair", b.Command(0, "audit", "repair", "--config", b.OverlayFile), "restored from the backups: 1")
+	b.AuditVerify()
+
+	// The archive itself must not hide that the backup lacks it.
+	b.Check(os.RemoveAll(must1(filepath.Glob(filepath.Join(backups, "archive-*")))[0]))
+	expect.Contains(t, "a test of the backup", b.verify(7), "the backup lacks the audit log's entries 0 to")
 }
 
 func TestRehearsalFailsOnATokenWithoutKeys(t *testing.T) {
