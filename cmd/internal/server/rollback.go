@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -20,6 +19,7 @@ import (
 	"chancery/audit/witness"
 	"chancery/cmd/internal/config"
 	"chancery/dbstore"
+	"chancery/internal/disks"
 	"chancery/internal/exit"
 	"chancery/internal/safefile"
 	"chancery/ops/backup/sets"
@@ -58,8 +58,9 @@ type checkpointSource struct {
 	// used is set if the source may have such a checkpoint. A new source does not hold up a start, so that a mistake in its settings
 	// stops nothing.
 	used bool
-	// local is set for a folder that a snapshot would have reverted too. It can prove a rollback, but cannot rule one out.
-	local bool
+	// isLocal reports whether it is a folder that a snapshot would have reverted too. That can prove a rollback, but cannot rule one out.
+	// It may hang on a share, and may be nil.
+	isLocal func() bool
 }
 
 func (s *storage) backupSource(d sets.Destination, last lastRecovery) checkpointSource {
@@ -79,16 +80,14 @@ func (s *storage) backupSource(d sets.Destination, last lastRecovery) checkpoint
 		})
 	}
 
-	_, isFolder := d.Place.(sets.Folder)
-	return checkpointSource{
-		name: "backup destination " + d.Name, ask: ask,
-		used: watched.Written || watched.SeveralNodes, local: isFolder && sameFileSystem(d.Address, stateDir),
+	source := checkpointSource{name: "backup destination " + d.Name, ask: ask, used: watched.Written || watched.SeveralNodes}
+	if _, isFolder := d.Place.(sets.Folder); isFolder {
+		source.isLocal = func() bool {
+			lost, err := disks.LostWith(d.Address, s.cfg.OwnFolders()...)
+			return lost || err != nil
+		}
 	}
-}
-
-func sameFileSystem(a, b string) bool {
-	var ofA, ofB syscall.Stat_t
-	return syscall.Stat(a, &ofA) == nil && syscall.Stat(b, &ofB) == nil && ofA.Dev == ofB.Dev
+	return source
 }
 
 func (s *storage) witnessSource(ctx context.Context, w witness.Witness, client *http.Client, last lastRecovery) checkpointSource {
@@ -206,7 +205,7 @@ func (s *storage) watchForRollback(ctx context.Context) error {
 type answer struct {
 	finished bool
 	failure  error // why it may have newer checkpoints than it has shown
-	agrees   bool  // it has shown a checkpoint, and the audit log continues all that it has shown
+	agrees   bool  // it is not local, has shown a checkpoint, and the audit log continues all that it has shown
 }
 
 // askSources asks each source again and again, until ctx is done or a rollback is proved.
@@ -279,6 +278,9 @@ func (s *storage) compareWith(ctx context.Context, source checkpointSource) (a a
 		a.failure = cmp.Or(a.failure, onlyOutage(err))
 	})
 	a.failure = cmp.Or(a.failure, err)
+	if a.agrees && source.isLocal != nil {
+		a.agrees = !source.isLocal()
+	}
 	return a, proof
 }
 

@@ -89,6 +89,8 @@ func showing(signed string, err error) func(context.Context, lastRecovery, func(
 	}
 }
 
+func yes() bool { return true }
+
 func TestOnlyACompleteAnswerFromElsewhereEndsTheWait(t *testing.T) {
 	l := newSoftLog(t)
 	outage := errors.New("an outage")
@@ -100,10 +102,10 @@ func TestOnlyACompleteAnswerFromElsewhereEndsTheWait(t *testing.T) {
 	}{
 		"a source is down":        {[]checkpointSource{down}, []string{"down"}},
 		"another one agrees":      {[]checkpointSource{down, {ask: showing(l.signed(1), nil)}}, nil},
-		"another one is local":    {[]checkpointSource{down, {local: true, ask: showing(l.signed(1), nil)}}, []string{"down"}},
+		"another one is local":    {[]checkpointSource{down, {isLocal: yes, ask: showing(l.signed(1), nil)}}, []string{"down"}},
 		"another one is empty":    {[]checkpointSource{down, {ask: showing("", nil)}}, []string{"down"}},
 		"another one is partial":  {[]checkpointSource{down, {ask: showing(l.signed(1), outage)}}, []string{"down"}},
-		"the only one is local":   {[]checkpointSource{{used: true, local: true, ask: showing(l.signed(1), nil)}}, nil},
+		"the only one is local":   {[]checkpointSource{{used: true, isLocal: yes, ask: showing(l.signed(1), nil)}}, nil},
 		"the only one is new":     {[]checkpointSource{{ask: showing("", outage)}}, nil},
 		"the only one knows none": {[]checkpointSource{{used: true, ask: showing("", nil)}}, nil},
 	} {

@@ -60,7 +60,7 @@ func (a *sourceAnswers) missing() (names, failures []string, allFinished bool) {
 		source := a.sources[i]
 		isComplete := one.finished && one.failure == nil
 		switch {
-		case isComplete && one.agrees && !source.local:
+		case isComplete && one.agrees:
 			return nil, nil, allFinished
 		case isComplete, !source.used:
 			continue
