@@ -23,8 +23,12 @@ func (c *cluster) backups() string { return filepath.Join(c.dir, "backups") }
 
 func (c *cluster) recoveryKey() string { return filepath.Join(c.dir, "recovery.key") }
 
-// recoverFromBackups kills all nodes under load once the other faults of the episode have come and gone, and deletes the database.
 func recoverFromBackups(c *cluster, d drawn) (heal func()) {
+	return c.recoverAfter(d, c.deleteDatabase)
+}
+
+// recoverAfter kills all nodes under load once the other faults of the episode have come and gone, and destroys the database.
+func (c *cluster) recoverAfter(d drawn, destroy func()) (heal func()) {
 	// A damaged snapshot needs an older one.
 	c.backUp()
 	c.backUp()
@@ -33,15 +37,15 @@ func recoverFromBackups(c *cluster, d drawn) (heal func()) {
 
 	return func() {
 		c.startAll()
+		c.checkCatchUp()
 		lostFrom := c.history.Now() - recoveryPoint
 		for _, n := range c.nodes {
 			n.kill()
 		}
 
 		attempts := c.attemptsFrom(sizeBefore)
-		ledger := c.ledgerID()
-		c.deleteDatabase()
-		c.recoverSite(d, ledger)
+		destroy()
+		c.recoverSite(d)
 		c.history.Lost(lostFrom, c.history.Now())
 		c.forgetSignatures(signedBefore, attempts)
 	}
@@ -65,13 +69,12 @@ func revertMachine(c *cluster, d drawn) (heal func()) {
 		n.Stop()
 		n.killAll()
 
-		ledger := c.ledgerID()
 		c.check(os.RemoveAll(n.Dir))
 		program.Must(c.t, nil, "mv", image, n.Dir)
 		c.syncDisks()
 		c.expectRefusedStart(n)
 
-		c.recoverSite(d, ledger)
+		c.recoverSite(d)
 		c.history.Lost(lostFrom, c.history.Now())
 		for key, count := range c.signatures() { // the workers' journals went back too
 			c.lostSignatures[key] += count - signedBefore[key]
@@ -119,14 +122,14 @@ func (c *cluster) deleteDatabase() {
 }
 
 // recoverSite runs chancery recover, with one file of the backups damaged, and first with a full disk.
-func (c *cluster) recoverSite(d drawn, ledger string) {
+func (c *cluster) recoverSite(d drawn) {
 	undo := c.damageBackup(d)
 	defer undo()
 
 	on := c.nodes[d.node]
 	request := filepath.Join(c.dir, "request.json")
 	c.check(os.RemoveAll(request))
-	command := []string{"recover", "--ledger", ledger, "--key", c.recoveryKey()}
+	command := []string{"recover", "--ledger", c.ledger, "--key", c.recoveryKey()}
 	ask := slices.Concat(command, []string{"--request", request})
 	for _, other := range c.nodes {
 		if other != on {

@@ -54,6 +54,11 @@ type cluster struct {
 	report  *report
 
 	lostSignatures map[keyOnHSM]uint64 // made in times that a recovery gave up
+
+	ledger           string             // the audit log's ID
+	sizes            []sizeAt           // since the last recovery
+	spare            *pgcluster.Cluster // for restores; nil until the first
+	backupsAreBehind bool               // an outage has ended, and nobody has seen them catch up yet
 }
 
 func (c *cluster) hasPostgres() bool { return c.postgres != nil }
@@ -86,8 +91,9 @@ func newCluster(t *testing.T, nodes, users int) *cluster {
 
 	c.makeDisks(nodes)
 	c.check(os.Mkdir(filepath.Join(c.dir, "archive", "files"), 0o700))
-	c.linkArchive("files")
+	c.link("archive-link", "archive/files")
 	c.check(os.Mkdir(c.backups(), 0o700))
+	c.link("backups-link", "backups")
 	c.check(program.BuildChancery())
 	program.Must(t, nil, program.Chancery, "backup", "new-key", "--out", c.recoveryKey())
 	if nodes > 1 {
@@ -101,6 +107,7 @@ func newCluster(t *testing.T, nodes, users int) *cluster {
 	}
 
 	ca := c.create()
+	c.ledger = c.ledgerID()
 	for _, n := range c.nodes[1:] {
 		c.copyFirstNodeTo(n)
 	}
@@ -150,10 +157,10 @@ func (c *cluster) syncDisks() {
 	}
 }
 
-// linkArchive makes the archive's path lead to a folder of its disk.
-func (c *cluster) linkArchive(folder string) {
-	path := filepath.Join(c.dir, "archive-link")
-	c.check(os.Symlink(filepath.Join("archive", folder), path+".new"))
+// link makes the path of the archive or the backups lead to a folder.
+func (c *cluster) link(name, folder string) {
+	path := filepath.Join(c.dir, name)
+	c.check(os.Symlink(folder, path+".new"))
 	c.check(os.Rename(path+".new", path))
 }
 
@@ -188,7 +195,7 @@ database: %[7]s
 ledger: {journal: %[8]s/journal/intents, sweep: 1s}
 archive: {after: 5s, folder: %[9]s/archive-link}
 sealing: {timeout: 30s}
-backup: {encrypt_to: [%[9]s/recovery.key.pub], to: [{name: other-site, folder: %[9]s/backups, copied_elsewhere: true}]}
+backup: {encrypt_to: [%[9]s/recovery.key.pub], to: [{name: other-site, folder: %[9]s/backups-link, copied_elsewhere: true}]}
 hsm:
   signer: child
   backup_dir: %[8]s/manifests

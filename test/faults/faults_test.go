@@ -52,10 +52,14 @@ var faults = []*fault{
 	{name: "hung HSM", cards: 2, begin: hangHSM},
 	{name: clockJump, cards: 1, begin: jumpClock},
 	{name: "absent archive", cards: 1, begin: removeArchive},
+	{name: "absent backups", cards: 1, begin: removeBackups},
+	{name: "restore elsewhere", cards: 1, begin: testRestore},
 	{name: "failpoint", cards: 2, begin: armFailpoint, layer: 1},
 	{name: "rotation", cards: 1, begin: rotateKey, layer: 2},
 	{name: "recovery", cards: 1, begin: loseDatabase, layer: disasterLayer},
 	{name: "recovery from backups", cards: 1, begin: recoverFromBackups, layer: disasterLayer},
+	{name: "damaged index", cards: 1, possible: (*cluster).hasSQLite, begin: damageIndex, layer: disasterLayer},
+	{name: "damaged rows", cards: 1, possible: (*cluster).hasSQLite, begin: damageRows, layer: disasterLayer},
 	{name: "reverted machine", cards: 1, possible: (*cluster).hasSQLite, begin: revertMachine, layer: disasterLayer},
 }
 
@@ -212,8 +216,8 @@ func jumpClock(c *cluster, d drawn) (heal func()) {
 
 // removeArchive leaves the archive's path leading nowhere, as when a file server is gone.
 func removeArchive(c *cluster, _ drawn) (heal func()) {
-	c.linkArchive("gone")
-	return func() { c.linkArchive("files") }
+	c.link("archive-link", "gone")
+	return func() { c.link("archive-link", "archive/files") }
 }
 
 // The failpoints of the server. Those of the archive are reached once in seconds, the others many times a second.

@@ -115,12 +115,18 @@ func (c *cluster) recover(on *node, failpoint string) {
 	c.signAndCarryOut(on, request, failpoint, "recover", "audit-log-only")
 }
 
-// signAndCarryOut has the officers sign a request, and runs its command on every node.
-func (c *cluster) signAndCarryOut(on *node, request, failpoint string, command ...string) {
+func (c *cluster) sign(request string) {
+	on := c.nodes[0]
 	for _, name := range officers {
 		key := filepath.Join(on.Dir, "officers", name+".pem")
 		program.Must(c.t, nil, on.Program, "approve", "sign", "--file", request, "--officer", name, "--officer-key", key)
 	}
+}
+
+// signAndCarryOut has the officers sign a request, and runs its command on every node.
+func (c *cluster) signAndCarryOut(on *node, request, failpoint string, command ...string) {
+	c.sign(request)
+	c.sizes = nil
 
 	carryOut := slices.Concat(command, []string{"--warrant", request})
 	if failpoint != "" {

@@ -155,6 +155,8 @@ func (c *cluster) play(e episode) {
 	c.startAll()
 	c.report.note("all nodes are ready")
 	c.checkRefusals()
+	c.checkCatchUp()
+	c.noteSize()
 }
 
 // longestLag is how long a revocation may take to reach the CRL and OCSP (P4). The other lags that the manual allows are shorter.

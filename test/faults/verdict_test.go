@@ -34,6 +34,7 @@ func (c *cluster) evaluate() {
 
 	c.writeManifest() // a fault may have interrupted the last one, or a recovery lost its record
 	c.await(c.findings)
+	c.checkRestore()
 	for _, n := range c.nodes {
 		n.Stop()
 	}
@@ -151,10 +152,7 @@ func (c *cluster) checkLogs() {
 // findings returns what status says on any node, except what is expected.
 func (c *cluster) findings() (all error) {
 	for _, n := range c.nodes {
-		var status api.Status
-		web := n.Client()
-		_, err := n.API(web, n.Token(), "GET", "/api/v1/status", nil, &status)
-		web.CloseIdleConnections()
+		status, err := n.status()
 		all = errors.Join(all, err)
 
 		for _, f := range status.Findings {
