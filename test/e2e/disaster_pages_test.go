@@ -20,7 +20,7 @@ func TestDamagedFileIsFoundAndItsRemedyWorks(whole *testing.T) {
 	t := story.Of(whole)
 	folder := t.TempDir()
 	b := newBackedUp(t, "", 1, toFolder(folder))
-	b.happen(b.listedAndGood)
+	b.happen(b.responder, b.listedAndGood)
 	b.Command(0, "backup")
 	repair := []string{"audit", "repair", "--config", b.OverlayFile}
 

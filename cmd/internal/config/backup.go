@@ -53,7 +53,7 @@ type DestinationConfig struct {
 	S3 *S3Config `yaml:"s3,omitempty"`
 
 	// CopiedElsewhere states that your own tools continuously copy `folder` to another machine. Without it, a directory on the CA's own
-	// disk does not count as a backup. Default: `false`.
+	// disk does not count as a backup.
 	CopiedElsewhere bool `yaml:"copied_elsewhere,omitempty"`
 }
 
