@@ -158,7 +158,10 @@ func (c *cluster) checkCatchUp() {
 		}
 		return behind
 	})
-	await.Within(c.t, "the backups catch up", time.Since(began), recoveryPoint)
+
+	if took := time.Since(began); took > max(recoveryPoint, await.Scaled(recoveryPoint)) {
+		c.t.Fatalf("the backups took %s to catch up after an outage", took)
+	}
 	c.backupsAreBehind = false
 }
 
