@@ -88,6 +88,14 @@ func TestFactsAreReadUnasked(t *testing.T) {
 	})
 }
 
+func TestRestoreIsNotOKWithoutFacts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, d := newMonitor()
+		d.err = audit.ErrUnavailable
+		expect.Equal(t, "the report: findings", found(m.Report(t.Context())), "database database!, backup-pending backup")
+	})
+}
+
 func TestDatabaseHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, d := newMonitor()

@@ -3,6 +3,7 @@ package health
 import (
 	"time"
 
+	"chancery/audit"
 	"chancery/feature/healthcheck"
 	"chancery/internal/event"
 	"chancery/internal/phrase"
@@ -71,6 +72,10 @@ func (e *evaluation) backupRemedy() phrase.Phrase {
 
 func (e backupChecks) restore() {
 	if e.LeftOut == nil { // the database has not been read yet
+		e.add(healthcheck.Finding{
+			Kind: NotRestorable, Severity: healthcheck.Warning, Subject: "backup", Err: audit.ErrUnavailable,
+			Text: phrase.Of("No complete backup is known yet"), Remedy: phrase.Literal("chancery doctor"),
+		})
 		return
 	}
 	if e.FirstBackup { // every remedy would name what the server is doing
