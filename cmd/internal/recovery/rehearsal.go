@@ -78,7 +78,7 @@ func (s *Site) Rehearse(ctx context.Context, maxAge time.Duration) (*Rehearsal, 
 		return nil
 	})
 	if err != nil {
-		return nil, err
+		return nil, s.withWarnings(err)
 	}
 
 	for _, unread := range db.unread {

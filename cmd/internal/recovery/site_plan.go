@@ -82,9 +82,17 @@ func (s *Site) planRecovery(ctx context.Context, db *candidateDatabase, tokens [
 		return nil
 	})
 	if err != nil {
-		return nil, err
+		return nil, s.withWarnings(err)
 	}
 	return &plan, nil
+}
+
+// withWarnings adds what was passed over to the error of a plan, because that may be the cause.
+func (s *Site) withWarnings(err error) error {
+	if len(s.warnings) == 0 {
+		return err
+	}
+	return fmt.Errorf("%w. Note that %s", err, strings.Join(s.warnings, "; "))
 }
 
 // ledgerOptions returns options that always continue: the operator has called this a disaster, even if no journal proves it.
