@@ -224,7 +224,7 @@ func unexpired(days []archive.Expiring, horizon time.Time) []archive.Expiring {
 }
 
 // passBySummary passes an archived segment without reading the archive: the entries that stay and the summary stand in for it. Each node
-// checks once that the summary is true, with [CheckCopy].
+// checks once that the summary is true, with [CheckCopy]. The caller checks the notes, once it has read all entries that they cover.
 //
 // The sweeper trusts a segment's summary until this node has read the segment once. Missing files raise the alarm archive-unverified
 // and fail "audit verify", but signing continues. The sweeper also skips the rows of certificates that had expired by the date of the
@@ -279,7 +279,7 @@ func (v *verifier) passBySummary(ctx context.Context, s archive.Segment) error {
 
 	v.archived = s.To
 	v.segments++
-	return withPromise("P9", v.signers.checkNotes())
+	return nil
 }
 
 // skipTiles adds the tiles of an archive segment to the tree. The checkpoints after it show whether they are right.

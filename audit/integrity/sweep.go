@@ -385,7 +385,10 @@ func (v *verifier) checkNext(ctx context.Context, src Source, limit uint64) (atH
 		return false, err
 	}
 	if archived {
-		return false, v.passBySummary(ctx, archiveSegment)
+		if err := v.passBySummary(ctx, archiveSegment); err != nil {
+			return false, err
+		}
+		return false, withPromise("P9", v.signers.checkNotes())
 	}
 
 	// Load the checkpoints of this step. Checkpoints that are not signed yet are read again in later steps.
