@@ -63,6 +63,13 @@ func TestBackupRows(t *testing.T) {
 	expect.Equal(t, "Backups: KEK.KeyType", backups[0].KEK.KeyType, 3)
 	expect.Equal(t, "Backups: Blob", string(backups[0].Blob), "wrapped")
 
+	blob.Blob = []byte("locked again")
+	recipient(nil, record.PutBackup{BackupRecord: blob, Replaces: true})
+	replaced, err := r.store.Cluster().Backups(ctx, "far")
+	expect.ErrorIs(t, "Backups after a replacement", err, nil)
+	expect.Equal(t, "its Blob", replaced[0].Blob, blob.Blob)
+	expect.Equal(t, "its Leaf", replaced[0].Leaf, backups[0].Leaf+1)
+
 	if got, err := r.store.Cluster().BackupHolders(ctx, blob.Key); err != nil || !slices.Equal(got, []string{"far"}) {
 		t.Fatalf("BackupHolders = %q, %v; want far", got, err)
 	}

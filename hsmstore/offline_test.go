@@ -11,6 +11,7 @@ import (
 	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore"
+	"chancery/hsmstore/protocol"
 	"chancery/test/kit/await"
 	"chancery/test/kit/expect"
 )
@@ -27,7 +28,7 @@ var deepSpec = hsmstore.KeySpec{
 	Name: "deep", Purpose: audit.PurposeIssuer, Algorithm: "P-256", Subject: issuerSpec.Subject, HSMs: []string{"vault"},
 }
 
-func newOffline(t *testing.T) *offline {
+func newOffline(t *testing.T, more ...func(*cluster, *hsmstore.Config)) *offline {
 	t.Helper()
 
 	keys, officers := people(t, 3)
@@ -36,6 +37,9 @@ func newOffline(t *testing.T) *offline {
 		cfg.Shares = sharesOf{c.DB}
 		cfg.UserLists = func(context.Context) (admin.History, error) {
 			return admin.History{Base: quorum.UserList{Officers: officers, Quorum: c.quorum}}, nil
+		}
+		for _, change := range more {
+			change(c.cluster, cfg)
 		}
 	})
 
@@ -163,6 +167,46 @@ func TestOfflineHSM(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+// The backup of an offline key never needs fewer officers than an activation does.
+func TestBackupOfAnOfflineKeyFollowsTheQuorum(t *testing.T) {
+	t.Parallel()
+
+	var far hsmstore.HSMConfig
+	c := newOffline(t, func(c *cluster, cfg *hsmstore.Config) {
+		cfg.Backup = c.DB
+		cfg.BackupToken = func(string) (hsmstore.HSMConfig, error) { return far, nil }
+	})
+	far = c.NewToken(t, "far")
+	rec := c.Designate(t, far)
+	backUp := func() {
+		_, err := c.Store.Backups.Backup(t.Context(), granting(quorum.BackupAct("far", rec.Serial)), "far")
+		must(err)
+	}
+	backUp()
+
+	c.activate(t, time.Hour)
+	_, err := c.Store.Lifecycle.GenerateKey(t.Context(), granting(deepSpec.Act()), deepSpec)
+	must(err)
+	expectBackup := func(threshold int, missing ...string) {
+		t.Helper()
+		keys, err := c.Store.Backups.BackupKeys(t.Context(), "far")
+		must(err)
+		locked, err := protocol.ParseLocked(keys[len(keys)-1].Blob)
+		must(err)
+		expect.Equal(t, "the shares that unlock the backup", locked.Shares.Threshold, threshold)
+
+		lacking, err := c.Store.Backups.MissingBackups(t.Context(), "far")
+		must(err)
+		expect.Equal(t, "the missing keys", lacking, missing)
+	}
+	expectBackup(2)
+
+	c.quorum = 3
+	expectBackup(2, "deep")
+	backUp()
+	expectBackup(3)
 }
 
 func TestOnlineHSMIsNotActivated(t *testing.T) {

@@ -103,6 +103,7 @@ func programDefaults(t *testing.T) map[string]any {
 
 	defaults["signing.max_file"] = cfg.Signing.MaxFileBytes() >> 20
 	defaults["hsm.members.weak_unwrap"] = config.HSMConfig{}.WeakUnwrap
+	defaults["hsm.members.copied_elsewhere"] = config.HSMConfig{}.CopiedElsewhere
 	defaults["hsm.members.mldsa.external_mu"] = device.MLDSA{}.ExternalMu
 	defaults["hsm.members.replication"] = hsmstore.ReplicateWrap
 	defaults["hsm.members.sessions"] = inSource("hsmstore/worker/internal/signer/sessions.go", `defaultSessions += (\d+)`)

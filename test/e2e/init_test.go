@@ -424,14 +424,13 @@ func TestRestoreIsPromisedOnlyWhenItWouldWork(whole *testing.T) {
 	}
 	restart := func() {
 		p.S.Stop()
-		p.S = p.Serve()
+		p.serve()
 	}
 
 	t.Step("a software token on the CA's disk is no backup", func() {
 		p.Write("chancery.yaml", unstated)
 		expect.Contains(t, "init", p.Init(p.safeInit()...), "a backup of its keys on another disk")
-		p.S = p.Serve()
-		p.Write("root.pem", program.Must(t, nil, "curl", "-s", "http://"+p.HTTP+"/roots.pem"))
+		p.serve()
 		expectStatus(false, "backup-hsm-same-disk")
 	})
 
@@ -457,7 +456,7 @@ func TestRestoreIsPromisedOnlyWhenItWouldWork(whole *testing.T) {
 		var report struct{ Weak []string }
 		expect.ErrorIs(t, "the dry run", json.Unmarshal([]byte(p.asAda(0, append(adopt, "--dry-run", "--json")...)), &report), nil)
 
-		asked := p.as("alice", 5, append(adopt, "--accept", strings.Join(report.Weak, ","))...)
+		asked := p.as("carol", 5, append(adopt, "--accept", strings.Join(report.Weak, ","))...)
 		id := regexp.MustCompile(`\b[0-9a-f]{16}\b`).FindString(asked)
 		expect.Contains(t, "the request", p.asAda(0, "approve", "show", id), "No backup HSM can hold the new key")
 		p.Approve(id)

@@ -236,6 +236,7 @@ func TestP12ReplaceHSMs(t *testing.T) {
 		t.Errorf("the key of the replacement must prove a request:\n%s", out)
 	}
 	p.says(0, "key show pinned --json", `"members": \[\s*"far"\s*\]`)
+	p.Decided("key", "destroy", "pinned") // far is to be drained
 	p.Decided("hsm", "backup", "near", "--designate")
 	p.Decided("hsm", "backup", "near")
 	p.Command(0, "hsm", "check")

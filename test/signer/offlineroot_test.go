@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -163,5 +164,24 @@ func TestOfflineRootReturnsAfterARestore(t *testing.T) {
 
 	expect.Contains(t, "the status", b.Run(0, "status"), "Add a new offline HSM")
 	b.bringBackOfflineRoot("")
+
+	// A new backup HSM gets the other keys without the offline HSM.
+	b.Act("hsm", "split-so-pin", "safe", "--threshold", "2")
+	b.HSMs = strings.Replace(b.HSMs, "file:"+b.TokenFile("safe", "so-pin"), `"shares:"`, 1)
+	b.Backups = b.NewToken("near")
+	b.Reconfigure()
+	b.S.Stop() // which ends the activation too
+	b.Start()
+	b.Act("hsm", "backup", "near", "--designate")
+	backUp := []string{"hsm", "backup", "near", "--out", filepath.Join(b.Dir, "later")}
+	b.Act(backUp...)
+	expect.Contains(t, "the status", b.Run(0, "status"), "missing from the backup near (1): deep")
+
+	// The root follows during an activation, with the shares of the SO PIN.
+	b.activate("safe")
+	b.Vote(requestID.FindString(b.Run(5, backUp...)))
+	giveShares(b.WithSigner, "safe")
+	await.Until(t, "the root is backed up", func() bool { return !strings.Contains(b.Run(0, "status"), "missing from the backup") })
+	b.Run(0, append(backUp, "--verify")...)
 	b.verifyLog()
 }
