@@ -52,6 +52,8 @@ func checkPages(ctx context.Context, file string) error {
 	// The check stops at its first finding (sqlite.org/pragma.html#pragma_integrity_check).
 	var finding string
 	err := db.QueryRowContext(ctx, "PRAGMA integrity_check(1)").Scan(&finding)
+	finding = strings.TrimPrefix(finding, "*** in database main ***\n")
+	mayBeIndex := true
 	switch {
 	case isCorrupt(err):
 		finding = err.Error()
@@ -59,17 +61,30 @@ func checkPages(ctx context.Context, file string) error {
 		return MapError(err)
 	case finding == "ok":
 		return nil
+	default:
+		mayBeIndex = blamesIndex(ctx, db, finding)
 	}
-	finding = strings.TrimPrefix(finding, "*** in database main ***\n")
 
 	err = readAllRows(ctx, db)
 	switch {
-	case isCorrupt(err):
+	case isCorrupt(err), !mayBeIndex:
 		return fmt.Errorf("%w (%s)", audit.ErrCorruptRows, finding)
 	case err != nil:
 		return MapError(err)
 	}
 	return fmt.Errorf("%w (%s)", audit.ErrCorrupt, finding)
+}
+
+// blamesIndex reports whether a finding is about the pages of an index. If an index and its table merely disagree, the table may be the
+// one with an outdated page, and a new index would hide the loss. The forms are those of checkTreePage in SQLite's btree.c.
+func blamesIndex(ctx context.Context, db *sql.DB, finding string) bool {
+	var root int
+	if _, err := fmt.Sscanf(finding, "Tree %d", &root); err != nil {
+		return strings.Contains(finding, "inventory_text")
+	}
+
+	names, _ := texts(ctx, db, "SELECT name FROM sqlite_master WHERE rootpage = ? AND (type = 'index' OR NOT "+notOfTextIndex+")", root)
+	return len(names) > 0
 }
 
 // The index of names keeps its data in tables, but it is computed from other rows as any index is.

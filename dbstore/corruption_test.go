@@ -68,6 +68,23 @@ func TestDamagedRowsNeedARecovery(t *testing.T) {
 	expect.Error(t, "its remedy", dbstore.WithRepairRemedy(err), "chancery recover")
 }
 
+// A disk that has lost a write leaves an older page, which is well-formed.
+func TestOutdatedPageOfATableIsNotTakenForADamagedIndex(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "ca.db")
+	database := readydb.SQLite(t, file)
+	old := read(os.ReadFile(file))
+	rawdb.Write(t, database, func(x *rawdb.Tx) { x.Exec("INSERT INTO setting (name, value) VALUES ('lost', 'row')") })
+	rawdb.ChangePage(t, file, "setting", func(page []byte, offset int64) { copy(page, old[offset:]) })
+
+	expect.ErrorIs(t, "CheckPages", openFile(t, file).CheckPages(t.Context()), audit.ErrCorruptRows)
+}
+
+func TestLinkedFileOpens(t *testing.T) {
+	link := filepath.Join(t.TempDir(), "link.db")
+	expect.ErrorIs(t, "linking", os.Symlink(sqliteWithARow(t), link), nil)
+	expect.ErrorIs(t, "Update", openFile(t, link).Update(t.Context(), func(audit.Tx) error { return nil }), nil)
+}
+
 func TestSoundFileIsNotWrittenAgain(t *testing.T) {
 	rebuilt, err := openFile(t, sqliteWithARow(t)).RebuildIndexes(t.Context())
 	expect.ErrorIs(t, "RebuildIndexes", err, nil)

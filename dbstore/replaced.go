@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 
 	"chancery/audit"
 )
@@ -14,8 +15,13 @@ import (
 type openFiles map[string]os.FileInfo
 
 func filesOfSQLite(path string) (openFiles, error) {
+	target, err := filepath.EvalSymlinks(path) // the log lies beside the target of a link
+	if err != nil {
+		return nil, err
+	}
+
 	files := openFiles{}
-	for _, name := range []string{path, path + "-wal"} {
+	for _, name := range []string{path, target + "-wal"} {
 		info, err := os.Stat(name)
 		if err != nil {
 			return nil, err

@@ -61,7 +61,7 @@ func (a *Archive) BackUpWith(fn func(ctx context.Context, name string, data []by
 
 // The paths in a store; see [audit.TilePath] for those of tiles.
 var (
-	folderPath  = regexp.MustCompile(`^[0-9a-f]{16}/(journals(/[a-z]+)?|[0-9]+-[0-9a-f]{16}(/chancery|/tile(/(0|entries)(/x[0-9]{3})*)?)?)$`)
+	folderPath  = regexp.MustCompile(`^[0-9a-f]{16}/(journals(/[a-z]+)?|\d+-[0-9a-f]{16}(/chancery|/tile(/(0|entries)(/x\d{3})*)?)?)$`)
 	historyPath = regexp.MustCompile(`^[0-9a-f]{16}(/[^./][^/]*){2,}$`)
 )
 

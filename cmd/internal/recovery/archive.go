@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"chancery/cmd/internal/config"
@@ -56,10 +57,19 @@ func RestoreArchive(ctx context.Context, cfg *config.Config, ledger string, plac
 		return 0, err
 	}
 
+	// Each destination has the whole archive, so one is enough.
+	var failures []error
 	for _, copied := range copies {
-		if err := sets.CopyArchive(ctx, copied, original, ledger, func() { restored++ }); err != nil {
-			return 0, fmt.Errorf("restoring the archive from the backups: %w", err)
+		found := 0
+		if err := sets.CopyArchive(ctx, copied, original, ledger, func() { found++ }); err != nil {
+			failures = append(failures, err)
+			continue
 		}
+		restored += found
+	}
+
+	if len(failures) > 0 && len(failures) == len(copies) {
+		return 0, fmt.Errorf("restoring the archive from the backups: %w", errors.Join(failures...))
 	}
 	return restored, nil
 }

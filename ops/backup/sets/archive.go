@@ -14,6 +14,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery/audit"
 	"chancery/audit/archive"
 )
 
@@ -144,35 +145,61 @@ func (k *Keeper) BackUpArchived(ctx context.Context, name string, data []byte) e
 	return nil
 }
 
-// followArchive completes a destination's copy at the start and after each set. It may lack what was archived before the destination was
-// added, or by a node with other destinations.
+// followArchive completes a destination's copy at the start, after each set, and whenever it lacks the newest segment. It may lack what was
+// archived before the destination was added, or by a node with other destinations.
 func (k *Keeper) followArchive(ctx context.Context, s *site) {
-	var completeFor string
+	var completeFor string // the set
+	var newest archive.Segment
 	var failed time.Time
+
 	every(ctx, func() {
 		set := s.newest().Set
-		if set == "" || set == completeFor || time.Since(failed) < urgentPause {
+		if set == "" || time.Since(failed) < urgentPause {
 			return
 		}
+		segment, err := k.cfg.Source.NewestSegment(ctx)
+		if err != nil && !errors.Is(err, audit.ErrNotFound) {
+			return // other checks report the database
+		}
 
-		if err := k.completeArchive(ctx, s); err != nil {
+		isComplete := set == completeFor && (segment.Folder == newest.Folder || k.checkHasSegment(ctx, s, segment) == nil)
+		if !isComplete && k.completeArchive(ctx, s, segment) != nil {
+			completeFor = ""
 			failed = time.Now()
 			return
 		}
 		completeFor = set
+		newest = segment
 	})
 }
 
 var errCopying = errors.New("it is being copied")
 
-func (k *Keeper) completeArchive(ctx context.Context, s *site) error {
+// completeArchive looks for the newest segment afterwards, because an archive that is not mounted seems to have no files.
+func (k *Keeper) completeArchive(ctx context.Context, s *site, newest archive.Segment) error {
 	copied, err := k.archiveAt(ctx, s)
 	if err == nil {
 		original := &withTimeout{place: k.cfg.Source.Archive, limit: answerTime}
 		err = CopyArchive(ctx, original, copied, k.cfg.Source.Ledger, func() { s.setArchiveFailure(errCopying) })
 	}
+	if err == nil {
+		err = k.checkHasSegment(ctx, s, newest)
+	}
+
 	s.setArchiveFailure(err)
 	return err
+}
+
+func (k *Keeper) checkHasSegment(ctx context.Context, s *site, segment archive.Segment) error {
+	if segment.Folder == "" {
+		return nil
+	}
+
+	copied, err := k.archiveAt(ctx, s)
+	if err != nil {
+		return err
+	}
+	return archive.New(copied).Present(ctx, segment.Record)
 }
 
 func (s *site) setArchiveFailure(err error) {

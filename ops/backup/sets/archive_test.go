@@ -34,9 +34,22 @@ func newArchivingNode(t *testing.T) (*node, Place) {
 	return n, copied
 }
 
+func (n *node) completeArchive(newest archive.Segment) error {
+	return n.keeper.completeArchive(n.Context(), n.keeper.sites[0], newest)
+}
+
+func TestUnmountedArchiveDoesNotCountAsCopied(t *testing.T) {
+	n, _ := newArchivingNode(t)
+	n.keeper.cfg.Source.Archive = InFolder(t.TempDir())
+
+	newest := archive.Segment{Record: archive.Record{Folder: archivedLedger + "/000000256000-00112233445566ff"}}
+	expect.ErrorIs(t, "completeArchive", n.completeArchive(newest), archive.ErrMissing)
+	expect.ErrorIs(t, "the backup", n.restorable(0), ErrNoArchive)
+}
+
 func TestArchiveComesBackFromTheBackup(t *testing.T) {
 	n, copied := newArchivingNode(t)
-	expect.Outcome(t, "completeArchive", n.keeper.completeArchive(t.Context(), n.keeper.sites[0]), "")
+	expect.Outcome(t, "completeArchive", n.completeArchive(archive.Segment{}), "")
 	expect.Outcome(t, "BackUpArchived", n.keeper.BackUpArchived(t.Context(), archivedPiece+"2", []byte("later")), "")
 
 	restored := InFolder(t.TempDir())
@@ -53,7 +66,7 @@ func TestArchiveComesBackFromTheBackup(t *testing.T) {
 
 func TestArchiveCopyIsEncryptedAndAuthenticated(t *testing.T) {
 	n, copied := newArchivingNode(t)
-	expect.Outcome(t, "completeArchive", n.keeper.completeArchive(t.Context(), n.keeper.sites[0]), "")
+	expect.Outcome(t, "completeArchive", n.completeArchive(archive.Segment{}), "")
 
 	folder := filepath.Join(n.folder, copied.(archiveCopy).folder)
 	stored, err := os.ReadFile(filepath.Join(folder, archivedTile))
@@ -74,11 +87,11 @@ func TestBackupWithoutTheArchiveIsNotRestorable(t *testing.T) {
 	n, copied := newArchivingNode(t)
 	obstacle := filepath.Join(n.folder, copied.(archiveCopy).folder)
 	expect.Outcome(t, "blocking the copy", os.WriteFile(obstacle, nil, 0o600), "")
-	expect.Error(t, "completeArchive", n.keeper.completeArchive(t.Context(), n.keeper.sites[0]), "not a directory")
+	expect.Error(t, "completeArchive", n.completeArchive(archive.Segment{}), "not a directory")
 	expect.ErrorIs(t, "without the archive", n.restorable(0), ErrNoArchive)
 
 	expect.Outcome(t, "unblocking it", os.Remove(obstacle), "")
-	expect.Outcome(t, "completeArchive", n.keeper.completeArchive(t.Context(), n.keeper.sites[0]), "")
+	expect.Outcome(t, "completeArchive", n.completeArchive(archive.Segment{}), "")
 	expect.Outcome(t, "with the archive", n.restorable(0), "")
 }
 

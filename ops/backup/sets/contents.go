@@ -19,6 +19,7 @@ import (
 	"filippo.io/age"
 
 	"chancery/audit"
+	"chancery/audit/archive"
 )
 
 // The files and folders in a set.
@@ -49,7 +50,10 @@ type Source struct {
 	CopyDatabase func(ctx context.Context, file string) error
 	WorkDir      string
 	Redo         RedoLog
-	Archive      Place // nil: there is none
+
+	Archive Place // nil: there is none
+	// NewestSegment returns the archive's newest segment that the database knows. Errors: [audit.ErrNotFound].
+	NewestSegment func(ctx context.Context) (archive.Segment, error)
 
 	// Checkpoint returns the audit log's newest signed checkpoint.
 	Checkpoint func(ctx context.Context) (string, error)

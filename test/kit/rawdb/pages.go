@@ -7,8 +7,15 @@ import (
 	"testing"
 )
 
-// ZeroPage overwrites the root page of a table or an index in a SQLite file with zeros, as a failing disk does. Nobody may have it open.
+// ZeroPage is [ChangePage] with zeros.
 func ZeroPage(t testing.TB, file, name string) {
+	t.Helper()
+	ChangePage(t, file, name, func([]byte, int64) {})
+}
+
+// ChangePage overwrites the root page of a table or an index in a SQLite file, as a failing disk does. fill gets the new page, which is
+// zeros, and its offset. Nobody may have the file open.
+func ChangePage(t testing.TB, file, name string, fill func(page []byte, offset int64)) {
 	t.Helper()
 	check := func(err error) {
 		t.Helper()
@@ -26,6 +33,8 @@ func ZeroPage(t testing.TB, file, name string) {
 
 	f, err := os.OpenFile(file, os.O_WRONLY, 0)
 	check(err)
-	_, err = f.WriteAt(make([]byte, size), (page-1)*size)
+	content := make([]byte, size)
+	fill(content, (page-1)*size)
+	_, err = f.WriteAt(content, (page-1)*size)
 	check(errors.Join(err, f.Sync(), f.Close()))
 }
