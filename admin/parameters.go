@@ -140,7 +140,19 @@ type HSMParameters struct {
 	Module      string `json:"module"` // path of its PKCS#11 library
 	Replication string `json:"replication"`
 	WeakUnwrap  bool   `json:"weak_unwrap,omitempty"` // a module that ignores unwrap templates is accepted
+
+	Restores []OfflineKey `json:"restores,omitempty"` // the keys that an offline HSM takes over from their backups
 }
+
+// OfflineKey names the locked backup of a key whose offline HSM is lost. The hashes are in hex.
+type OfflineKey struct {
+	Name   string `json:"name"`
+	SPKI   string `json:"spki_sha256"`
+	Shares string `json:"shares_sha256"`
+}
+
+// Act returns the act that unlocks the backup.
+func (k OfflineKey) Act() string { return quorum.UnlockBackupAct(k.Name, k.SPKI, k.Shares) }
 
 // RemoveParameters are the parameters of [RemoveHSM].
 type RemoveParameters struct {

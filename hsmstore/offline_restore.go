@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"chancery/admin"
 	"chancery/audit"
 	"chancery/hsmstore/internal/keybackup"
+	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/internal/transfer"
 	"chancery/hsmstore/protocol"
 )
@@ -70,7 +72,21 @@ func (ms *Membership) lockedBackupsFor(ctx context.Context, m *hsm) (all []*keyb
 			all = append(all, locked)
 		}
 	}
+
+	slices.SortFunc(all, func(a, b *keybackup.Locked) int { return strings.Compare(a.Key.Name, b.Key.Name) })
 	return all, nil
+}
+
+// KeysToRestore names the backups that an HSM would take over if it joined. The grant of [Membership.AddHSM] must list their acts.
+func (ms *Membership) KeysToRestore(ctx context.Context, cfg HSMConfig) (keys []admin.OfflineKey, err error) {
+	backups, err := ms.lockedBackupsFor(ctx, &hsm{cfg: process.Launcher{HSM: cfg}})
+	if err != nil {
+		return nil, err
+	}
+	for _, locked := range backups {
+		keys = append(keys, locked.Named)
+	}
+	return keys, nil
 }
 
 // restoreOfflineKeys copies keys from their locked backups to a joining offline HSM, and returns them. It waits for the officers' shares of
@@ -98,7 +114,12 @@ func (ms *Membership) restoreOfflineKeys(
 func (ms *Membership) restoreOfflineKey(
 	ctx context.Context, grant *admin.Grant, auth protocol.Approval, m *hsm, locked *keybackup.Locked,
 ) error {
-	src, err := transfer.OpenSource(ctx, locked.Token, locked.Serial, auth)
+	act := locked.Named.Act()
+	if err := grant.Spend(act); err != nil {
+		return err
+	}
+
+	src, err := transfer.OpenSource(ctx, locked.Token, locked.Serial, auth.For(append([]string{act}, auth.Acts...)...))
 	if err != nil {
 		return err
 	}

@@ -205,6 +205,12 @@ func TestBackupOfAnOfflineKeyFollowsTheQuorum(t *testing.T) {
 
 	c.quorum = 3
 	expectBackup(2, "deep")
+
+	// The PIN follows the quorum up at the next activation, and never down.
+	expect.ErrorIs(t, "Deactivate", c.Store.Custody.Deactivate(t.Context(), "vault", "test"), nil)
+	c.activate(t, time.Hour)
+	c.quorum = 2
+	expectBackup(2, "deep")
 	backUp()
 	expectBackup(3)
 }

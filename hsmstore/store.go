@@ -78,7 +78,7 @@ func newStore(ctx context.Context, cfg Config) *Store {
 
 	service, hooks := keybackup.New(keybackup.Config{
 		Ledger: s.ledger, Log: s.log, Cluster: backupView{s}, Approvals: approvals, Logins: s.cluster.logins,
-		Stored: cfg.Backup, Token: cfg.BackupToken, AtDevice: collector.WaitAtDevice,
+		Shares: cfg.Shares, Stored: cfg.Backup, Token: cfg.BackupToken, AtDevice: collector.WaitAtDevice,
 	})
 	s.Backups = &Backups{Service: service, cluster: s.cluster, hooks: hooks}
 

@@ -123,6 +123,10 @@ func BackupAct(recipient, serial string) string { return Act("backup", recipient
 // SHA-256 of the backup's manifest.
 func RestoreAct(manifestHash [32]byte) string { return Act("restore", HexHash(manifestHash)) }
 
+// UnlockBackupAct allows the backup of an offline key to be unlocked, for an offline HSM that joins. key is the SHA-256 of its SPKI, and
+// shares is the hash of the backup's set of shares, both in hex.
+func UnlockBackupAct(name, key, shares string) string { return Act("unlock-backup", name, key, shares) }
+
 // RecoverAct lets the audit log continue from a database that lost its newest entries: size entries are left, whose tree has this root;
 // entries from common on and up to known had different content and are given up.
 func RecoverAct(size uint64, root [32]byte, common, known uint64) string {

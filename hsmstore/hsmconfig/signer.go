@@ -82,6 +82,7 @@ func (c HSM) Setup() protocol.Setup {
 		Serial:         c.TokenSerial,
 		Sessions:       c.Sessions,
 		Role:           c.Role,
+		Backup:         c.Backup,
 		DeviceSettings: c.DeviceSettings,
 		Native:         c.Replication == ReplicateNative,
 		Weak:           c.WeakUnwrap,

@@ -12,7 +12,8 @@ import (
 
 // An ordinary backup of a key needs only the backup HSM and its user PIN, which is often on the CA's machine. That must not be enough for
 // the key of an offline HSM. Its wrapped key is therefore locked: encrypted once more, with a backup key that is split among the officers
-// like the offline HSM's PIN. Only a ceremony process combines those shares, and it sends the key nowhere but to another offline HSM.
+// like the offline HSM's PIN. The offline HSM's ceremony process locks it, so the server never has the wrapped key. Only a ceremony process
+// combines the shares, under quorum.UnlockBackupAct, and it sends the key nowhere but to another offline HSM.
 
 // lockedPrefix begins a [LockedBlob]. The chance that a wrapped key begins so is 2^-208.
 const lockedPrefix = "chancery/locked-backup/v1\n"
@@ -45,24 +46,25 @@ func ParseLocked(blob []byte) (l LockedBlob, err error) {
 	return l, nil
 }
 
-// Fits reports whether the current officers could unlock the blob, and whether that takes as many of them as an activation does.
-func (l LockedBlob) Fits(users quorum.UserList) bool {
+// CanUnlock reports whether enough of the officers hold a share.
+func (l LockedBlob) CanUnlock(users quorum.UserList) bool {
 	holders := 0
 	for _, o := range users.ShareHolders() {
 		if slices.ContainsFunc(l.Holders, func(spki []byte) bool { return bytes.Equal(spki, o.SPKI) }) && l.Shares.Boxes[o.Name] != nil {
 			holders++
 		}
 	}
-	return holders >= l.Shares.Threshold && l.Shares.Threshold >= MinShares(users)
+	return holders >= l.Shares.Threshold
 }
 
-// LockBackup asks a ceremony process to lock the wrapped key of an offline HSM.
+// LockBackup is the server's claim about who can activate an offline HSM. The ceremony process checks it against its state logs.
 type LockBackup struct {
-	Key       WrappedKey       `json:"key"`
-	HSM       string           `json:"member"` // the offline HSM, under whose name officers will give their shares
-	Officers  []quorum.Officer `json:"officers"`
-	Threshold int              `json:"threshold"`
+	UserList quorum.UserList `json:"roster"` // in force
+	PIN      ShareSet        `json:"pin"`    // of the HSM's user PIN
 }
+
+// Threshold returns how many shares must unlock a backup: as many as the PIN needs now, and as it will need after the next activation.
+func (q LockBackup) Threshold() int { return max(q.PIN.Threshold, MinShares(q.UserList)) }
 
 // LockedBackup is the stored backup of an offline HSM's key.
 type LockedBackup struct {
@@ -71,8 +73,5 @@ type LockedBackup struct {
 	Blob []byte    `json:"blob"` // a [LockedBlob]
 }
 
-// Commands for keys that only some backups hold.
-const (
-	CmdLockBackup byte = 77 // LockBackup -> []byte, a LockedBlob
-	CmdTryWrap    byte = 78 // string, an algorithm -> bool: whether the token wraps a throwaway key of it
-)
+// CmdTryWrap takes the name of an algorithm, and returns a bool: whether the token wraps a throwaway key of that algorithm.
+const CmdTryWrap byte = 78

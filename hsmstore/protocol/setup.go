@@ -22,6 +22,7 @@ type Setup struct {
 	Serial   string `json:"serial,omitempty"` // if the configuration file names a serial number
 	Sessions int    `json:"sessions,omitempty"`
 	Role     Role   `json:"role,omitempty"`
+	Backup   bool   `json:"backup,omitempty"` // the configuration file lists the token as a backup HSM
 	DeviceSettings
 
 	Native   bool `json:"native,omitempty"`    // a vendor's cluster, where throttling and lagging nodes are not faults

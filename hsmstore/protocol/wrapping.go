@@ -79,6 +79,8 @@ func WayName(way int) string {
 type Voucher struct {
 	HSM    string `json:"member"`
 	Serial string `json:"serial"`
+	Role   Role   `json:"role,omitempty"`   // as in the sender's [Setup]
+	Backup bool   `json:"backup,omitempty"` // likewise
 	MAC    []byte `json:"mac"`
 }
 
@@ -116,6 +118,11 @@ type WrappedKey struct {
 	Serial string     `json:"serial"`
 	Blob   []byte     `json:"blob,omitempty"`
 	KEK    *BackupKEK `json:"kek,omitempty"` // of a backup: the key on the recipient that unwraps it
+
+	// The backup of an offline key is requested with Lock. Its Blob is a [LockedBlob], and comes with ProofKey: the backup key, encrypted
+	// for the signer's processes, so that the recipient can prove the blob. ProofKey is not stored.
+	Lock     *LockBackup `json:"lock,omitempty"`
+	ProofKey []byte      `json:"proof_key,omitempty"`
 
 	Voucher *Voucher `json:"voucher,omitempty"` // of a copy; a backup is stored without it
 }

@@ -3,6 +3,8 @@ package requests
 import (
 	"context"
 	"fmt"
+	"reflect"
+	"slices"
 
 	"chancery/admin"
 	"chancery/admin/quorum"
@@ -33,6 +35,9 @@ func hsmActs(p admin.HSMParameters) ([]string, error) {
 	if p.CheckpointKey != "" {
 		acts = append(acts, quorum.GenerateKeyAct(p.CheckpointKey, audit.PurposeCheckpoint.String(), p.CheckpointAlgorithm, nil, p.Name))
 	}
+	for _, k := range p.Restores {
+		acts = append(acts, k.Act())
+	}
 	return acts, nil
 }
 
@@ -42,12 +47,18 @@ func describeHSMAddition(p admin.HSMParameters) request.Description {
 		return request.Reversible(phrase.Of("add the HSM %s", p.Name),
 			phrase.Of("All keys are copied to it, except keys restricted to other HSMs. Anyone with its PIN can use the copied keys."))
 	case hsmstore.RoleOffline:
-		return request.Reversible(phrase.Of("add the offline HSM %s", p.Name),
+		d := request.Reversible(phrase.Of("add the offline HSM %s", p.Name),
 			phrase.Of("It signs only while activated. It stores keys created on it, and the backed-up keys of lost offline HSMs."))
+		for _, k := range p.Restores {
+			d.Consequences = append(d.Consequences, phrase.Of("The key %s is restored to it from its backup.", k.Name))
+		}
+		return d
 	}
 	return request.Reversible(phrase.Of("add the HSM %s", p.Name),
 		phrase.Of("It stores only keys for its role (%s). Anyone with its PIN can use them.", p.Role))
 }
+
+var errOtherBackups = phrase.Errorf("the request does not name the backups that this HSM would restore now; ask for it again")
 
 func (a HSMs) checkAddHSM(ctx context.Context, p admin.HSMParameters) error {
 	ctx, cancel := context.WithTimeout(ctx, inspectTime)
@@ -57,8 +68,11 @@ func (a HSMs) checkAddHSM(ctx context.Context, p admin.HSMParameters) error {
 	if err != nil {
 		return err
 	}
+	if !slices.Equal(now.Restores, p.Restores) {
+		return errOtherBackups
+	}
 	now.Why = p.Why // the reason is not a fact of the token
-	if now != p {
+	if !reflect.DeepEqual(now, p) {
 		return phrase.Errorf("name: the token of HSM %s is now %s by %s, but the request says %s by %s; ask for it again",
 			p.Name, now.Serial, now.Manufacturer, audit.Text(p.Serial, 64), audit.Text(p.Manufacturer, 64))
 	}
@@ -88,9 +102,12 @@ func (a HSMs) addHSM(ctx context.Context, g *admin.Grant, p admin.HSMParameters)
 	if err != nil {
 		return nil, err
 	}
+	if !slices.Equal(now.Restores, p.Restores) {
+		return nil, errOtherBackups
+	}
 	now.Why = p.Why // the reason is not a fact of the token
 
-	if now != p {
+	if !reflect.DeepEqual(now, p) {
 		return nil, fmt.Errorf(
 			"%w: the officers approved token %s (%s, replication %q, weak_unwrap %t), now it is %s (%s, replication %q, weak_unwrap %t); "+
 				"ask them again", hsmstore.ErrToken, p.Serial, p.Module, p.Replication, p.WeakUnwrap, now.Serial, now.Module,

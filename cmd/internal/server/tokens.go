@@ -171,7 +171,8 @@ func (t hsmTokens) Candidate(ctx context.Context, name string) (admin.HSMParamet
 		}
 	}
 
-	return p, nil
+	p.Restores, err = t.hsm.Membership.KeysToRestore(ctx, cfg)
+	return p, err
 }
 
 // Inspect returns the configuration of an HSM and what its token says about itself.

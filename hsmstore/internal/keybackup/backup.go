@@ -39,7 +39,7 @@ func (s *Service) MissingBackups(ctx context.Context, name string) ([]string, er
 			s.learnProfile(ctx, rec)
 		}
 
-		current, err := s.isCurrent(ctx, b.Blob)
+		current, err := s.isCurrent(ctx, b)
 		if err != nil {
 			return nil, err
 		}
@@ -146,6 +146,12 @@ func (s *Service) Backup(ctx context.Context, grant *admin.Grant, name string) (
 func (s *Service) wrapTo(
 	ctx context.Context, grant *admin.Grant, src *transfer.Source, r *transfer.Recipient, keys []protocol.KeyObject,
 ) (err error) {
+	if src.OfflineHSM != "" {
+		if src.Lock, err = s.lockFor(ctx, src.OfflineHSM); err != nil {
+			return err
+		}
+	}
+
 	wrap, err := r.Wrap(ctx, src, keys, s.cfg.Log)
 	if err != nil {
 		return err
@@ -167,12 +173,6 @@ func (s *Service) wrapTo(
 	for _, c := range checks {
 		if !c.OK {
 			return fmt.Errorf("%w: key %s cannot be restored from its backup: %s", protocol.ErrModule, c.Key, c.Why)
-		}
-	}
-
-	if src.OfflineHSM != "" {
-		if err := s.lock(ctx, r, src.OfflineHSM, wrap); err != nil {
-			return err
 		}
 	}
 

@@ -2,10 +2,12 @@ package keybackup
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"slices"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/hsmstore/internal/pincheck"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/internal/transfer"
@@ -14,43 +16,54 @@ import (
 	"chancery/internal/phrase"
 )
 
-// The backups of offline keys are locked with the officers' shares (see protocol/locked.go). Such a key is proved once, before it is
-// locked. No recovery unwraps it: it returns only when a new offline HSM joins.
+// The backups of offline keys are locked with the officers' shares (see protocol/locked.go). Such a key is proved once, when it is
+// wrapped. No recovery unwraps it: it returns only when a new offline HSM joins.
 
 // Locked reports whether the key belongs on an offline HSM.
 func (k Key) Locked() bool { return protocol.IsLocked(k.Blob) }
 
-// lock replaces the wrapped keys of an offline HSM with locked blobs.
-func (s *Service) lock(ctx context.Context, r *transfer.Recipient, hsm string, keys []protocol.WrappedKey) error {
+// lockFor returns who can activate an offline HSM. It has only the user list if the HSM has no split PIN.
+func (s *Service) lockFor(ctx context.Context, hsm string) (*protocol.LockBackup, error) {
 	history, err := s.cfg.Approvals.History(ctx)
 	if err != nil {
-		return fmt.Errorf("reading the officers who hold shares: %w", err)
+		return nil, fmt.Errorf("reading the officers who hold shares: %w", err)
 	}
-	users := history.Current()
 
-	for i, w := range keys {
-		var locked []byte
-		q := protocol.LockBackup{Key: w, HSM: hsm, Officers: users.ShareHolders(), Threshold: protocol.MinShares(users)}
-		if err := r.Proc.Do(ctx, protocol.CmdLockBackup, q, &locked); err != nil {
-			return fmt.Errorf("locking the backup of key %s: %w", w.Key.Name, err)
-		}
-		keys[i].Blob = locked
+	lock := &protocol.LockBackup{UserList: history.Current()}
+	if s.cfg.Shares == nil {
+		return lock, nil
 	}
-	return nil
+
+	pin, _, err := s.cfg.Shares.Shares(ctx, hsm, protocol.PINOfUser)
+	if err != nil {
+		return nil, fmt.Errorf("reading the shares of HSM %s: %w", hsm, err)
+	}
+	if pin != nil {
+		lock.PIN = *pin
+	}
+	return lock, nil
 }
 
-// isCurrent reports whether a blob counts as a backup. A locked blob must be made again once it no longer fits the officers.
-func (s *Service) isCurrent(ctx context.Context, blob []byte) (bool, error) {
-	if !protocol.IsLocked(blob) {
+// isCurrent reports whether a blob counts as a backup. A locked blob must be made again once the officers cannot unlock it, or once that
+// takes fewer of them than an activation does.
+func (s *Service) isCurrent(ctx context.Context, b record.BackupRecord) (bool, error) {
+	if !protocol.IsLocked(b.Blob) {
 		return true, nil
 	}
 
-	history, err := s.cfg.Approvals.History(ctx)
-	if err != nil {
-		return false, fmt.Errorf("reading the officers who hold shares: %w", err)
+	var holder HSM
+	for _, k := range s.liveKeys() {
+		if k.ID == b.Key {
+			holder, _ = s.cfg.Cluster.WrappingSource(k.Name) // it need not be active
+		}
 	}
-	locked, err := protocol.ParseLocked(blob)
-	return err == nil && locked.Fits(history.Current()), nil
+	now, err := s.lockFor(ctx, holder.Name)
+	if err != nil {
+		return false, err
+	}
+
+	locked, err := protocol.ParseLocked(b.Blob)
+	return err == nil && locked.CanUnlock(now.UserList) && locked.Shares.Threshold >= now.Threshold(), nil
 }
 
 // withLocked runs prove for the keys that are not locked. Of a locked key it checks what can be checked without officers: that the token
@@ -85,6 +98,7 @@ func withLocked(
 // Locked is the locked backup of an offline key, with the token that can unwrap it.
 type Locked struct {
 	Key    protocol.KeyObject // with its Backup
+	Named  admin.OfflineKey   // as the officers approve it
 	Shares protocol.ShareSet
 	Token  process.Launcher
 	Serial string
@@ -113,14 +127,19 @@ func (s *Service) FindLocked(ctx context.Context, k record.KeyRecord) (best *Loc
 			continue
 		}
 
-		found := &Locked{Key: k.Object(), Shares: locked.Shares, Serial: r.Serial}
+		hash, err := locked.Shares.Hash()
+		if err != nil {
+			return nil, err
+		}
+		named := admin.OfflineKey{Name: k.Name, SPKI: quorum.HexHash(sha256.Sum256(k.SPKI)), Shares: hash}
+		found := &Locked{Key: k.Object(), Named: named, Shares: locked.Shares, Serial: r.Serial}
 		found.Key.Backup = &protocol.LockedBackup{Way: b.Way, KEK: b.KEK, Blob: b.Blob}
 		if err := s.locate(found, r.Name); err != nil {
 			unreachable = phrase.Errorf("the backup of offline key %s needs the backup HSM %s: %w", k.Name, r.Name, err)
 			continue
 		}
 
-		current, err := s.isCurrent(ctx, b.Blob)
+		current, err := s.isCurrent(ctx, b)
 		if err != nil {
 			return nil, err
 		}

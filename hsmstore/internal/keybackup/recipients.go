@@ -105,7 +105,7 @@ func (s *Service) openRecipient(
 	}
 
 	for _, b := range blobs {
-		if r.Has[b.Key], err = s.isCurrent(ctx, b.Blob); err != nil {
+		if r.Has[b.Key], err = s.isCurrent(ctx, b); err != nil {
 			r.Proc.End()
 			return nil, err
 		}

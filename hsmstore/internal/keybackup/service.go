@@ -21,6 +21,7 @@ import (
 	"chancery/hsmstore/internal/approvalcheck"
 	"chancery/hsmstore/internal/pincheck"
 	"chancery/hsmstore/internal/process"
+	"chancery/hsmstore/internal/shares"
 	"chancery/hsmstore/internal/transfer"
 	"chancery/hsmstore/protocol"
 	"chancery/hsmstore/record"
@@ -77,6 +78,7 @@ type Config struct {
 	Cluster   Cluster
 	Approvals *approvalcheck.Source
 	Logins    *pincheck.Checker
+	Shares    shares.Store                             // nil: no PIN is split
 	Stored    Store                                    // nil: there are no recipients
 	Token     func(name string) (hsmconfig.HSM, error) // where a recipient's token is now
 	AtDevice  func(hsm, token string) (done func())    // see [process.Launcher]

@@ -68,10 +68,10 @@ func (r *Recipient) Wrap(
 	wrap := make([]protocol.WrappedKey, len(keys))
 	for i, o := range keys {
 		at := slices.Index(distinct, types[i])
-		wrap[i] = protocol.WrappedKey{Key: o, Way: chosen[at], Target: r.Name, Serial: r.Serial, KEK: &made[at].BackupKEK}
+		wrap[i] = protocol.WrappedKey{Key: o, Way: chosen[at], Target: r.Name, Serial: r.Serial, KEK: &made[at].BackupKEK, Lock: src.Lock}
 	}
 
-	// 3. The source wraps the keys. Nothing but the blobs is taken from its reply.
+	// 3. The source wraps the keys. Nothing but the blobs and the keys for their proofs is taken from its reply.
 	var wrapped []protocol.WrappedKey
 	if err := src.proc.Do(ctx, protocol.CmdWrap, wrap, &wrapped); err != nil {
 		return nil, err
@@ -82,6 +82,7 @@ func (r *Recipient) Wrap(
 
 	for i := range wrap {
 		wrap[i].Blob = wrapped[i].Blob
+		wrap[i].ProofKey = wrapped[i].ProofKey
 	}
 
 	return wrap, nil

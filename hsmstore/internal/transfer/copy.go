@@ -34,7 +34,8 @@ import (
 // Source is the sending side of a ceremony: its process generates the transport key pair while keys are still being
 // generated.
 type Source struct {
-	OfflineHSM string // its name, if the source is an offline HSM
+	OfflineHSM string               // its name, if the source is an offline HSM
+	Lock       *protocol.LockBackup // must be set before an offline HSM wraps keys for a backup
 
 	proc      *process.Ceremony
 	ready     chan struct{} // closed when the fields below are set

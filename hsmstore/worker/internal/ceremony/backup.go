@@ -200,6 +200,12 @@ func (wr *wrapper) proveWrapped(
 		return nil, nil, fmt.Errorf("the backup names no KEK")
 	}
 
+	if protocol.IsLocked(w.Blob) {
+		if w.Blob, err = wr.ceremony.unlockForProof(w); err != nil {
+			return nil, nil, err
+		}
+	}
+
 	by, err := wr.unwrappingKey(t, w, keyalg.KeyTypeOf(pub))
 	if err != nil {
 		return nil, nil, err

@@ -107,6 +107,7 @@ func TestCopyingAKeyReportsEachFault(t *testing.T) {
 func TestBackupAndRestoreReportEachFault(t *testing.T) {
 	manifest := [32]byte{1}
 	key, source, backup := newFaultyHSMs(t, "far", quorum.BackupAct("far", "far"), quorum.RestoreAct(manifest))
+	backup.ceremony.setup.Backup = true
 
 	transport := step(source, "newTransport", source.newTransport, fixed(struct{}{}), nil)
 	keks := step(backup, "openBackup", backup.openBackup, func() protocol.OpenBackup {

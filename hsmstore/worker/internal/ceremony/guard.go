@@ -39,7 +39,7 @@ var (
 		protocol.CmdGenerate, protocol.CmdGenerateUndo, protocol.CmdImportUndo,
 		protocol.CmdTransport, protocol.CmdNewKEKs, protocol.CmdImportKEKs, protocol.CmdHopPair, protocol.CmdHopImport,
 		protocol.CmdWrapTest, protocol.CmdUnwrapTest, protocol.CmdWrap, protocol.CmdUnwrap,
-		protocol.CmdBackupOpen, protocol.CmdBackupTest, protocol.CmdBackupDrop, protocol.CmdLockBackup,
+		protocol.CmdBackupOpen, protocol.CmdBackupTest, protocol.CmdBackupDrop,
 		protocol.CmdDestroy, protocol.CmdClear, protocol.CmdExport,
 	}
 )
@@ -221,7 +221,7 @@ func (c *ceremony) vouch(kind string, parts ...any) (*protocol.Voucher, error) {
 		return nil, nil
 	}
 
-	v := &protocol.Voucher{HSM: c.setup.HSM, Serial: c.serial}
+	v := &protocol.Voucher{HSM: c.setup.HSM, Serial: c.serial, Role: c.setup.Role, Backup: c.setup.Backup}
 	mac, err := c.macOf(v, kind, parts)
 	if err != nil {
 		return nil, err
@@ -253,7 +253,7 @@ func (c *ceremony) checkVoucher(v *protocol.Voucher, kind string, parts ...any) 
 // macOf returns the HMAC-SHA256 of a message and its sender, as a JSON array.
 func (c *ceremony) macOf(sender *protocol.Voucher, kind string, parts []any) ([]byte, error) {
 	mac := hmac.New(sha256.New, c.setup.Guard.Secret)
-	if err := json.NewEncoder(mac).Encode([]any{kind, sender.HSM, sender.Serial, parts}); err != nil {
+	if err := json.NewEncoder(mac).Encode([]any{kind, sender.HSM, sender.Serial, sender.Role, sender.Backup, parts}); err != nil {
 		return nil, fmt.Errorf("encoding the %s: %w", kind, err)
 	}
 	return mac.Sum(nil), nil

@@ -2,7 +2,10 @@ package ceremony
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"testing"
+
+	"github.com/miekg/pkcs11"
 
 	"chancery/admin/quorum"
 	"chancery/audit/logformat"
@@ -49,55 +52,128 @@ func TestBackupIsNotStoredAsACopy(t *testing.T) {
 	expect.Error(t, "unwrapping a backup", err, "only by a restore")
 }
 
-func TestLockedBackupOpensOnlyWithAQuorumOfShares(t *testing.T) {
-	officers := officertest.New(t)
-	holders := officers.UserList.ShareHolders()
-	key, wrapped := newKeyObject(logformat.PurposeIssuer), []byte("the wrapped key")
+// withSplitPIN makes a ceremony that of an offline HSM whose PIN needs this many shares, and returns what an honest server claims.
+func withSplitPIN(t *testing.T, c *ceremony, threshold int) *protocol.LockBackup {
+	c.setup.Role = protocol.RoleOffline
+	pin := protocol.ShareSet{Of: protocol.PINOfUser, Threshold: threshold}
+	check(t, (&pinShares{ceremony: c}).recordSet("split", pin))
+	return &protocol.LockBackup{UserList: c.open.SignedApproval.UserList, PIN: pin}
+}
 
-	blob, err := lockBackup(protocol.LockBackup{
-		Key: protocol.WrappedKey{Key: key, Blob: wrapped}, HSM: "vault", Officers: holders, Threshold: 2,
-	})
-	check(t, err)
-	locked, err := protocol.ParseLocked(blob)
-	check(t, err)
-	expect.Equal(t, "whether the wrapped key shows", bytes.Contains(locked.Ciphertext, wrapped), false)
-	key.Backup = &protocol.LockedBackup{Blob: blob}
+func TestOfflineKeyReachesTheServerOnlyLocked(t *testing.T) {
+	s := newStage(t, "P-256")
+	source := s.wrapperOn(t, s.source, "m1", quorum.BackupAct("far", "far"))
+	far := s.wrapperOn(t, s.target, "far", quorum.BackupAct("far", "far"))
+	source.ceremony.setup.Guard.Secret = []byte("this run")
+	far.ceremony.setup.Guard.Secret = []byte("this run")
+	lock := withSplitPIN(t, source.ceremony, 2)
 
-	// unlockWith has a new process try the blob with the shares of the first officers.
-	unlockWith := func(n int, o protocol.KeyObject) ([]byte, error) {
-		ps := &pinShares{ceremony: &ceremony{}}
-		ps.ceremony.setup.Journal = t.TempDir() + "/journal"
-		opened, err := ps.newShareKey(protocol.AskShares{Sets: []protocol.ShareSet{locked.Shares}})
-		check(t, err)
+	open := protocol.OpenBackup{Recipient: "far", Transport: must(source.newTransport(struct{}{})), Types: []uint{pkcs11.CKK_EC}}
+	expect.Error(t, "a KEK on an HSM of the cluster", errorOf(far.openBackup(open)), "does not list far as a backup HSM")
+	far.ceremony.setup.Backup = true
+	kek := must(far.openBackup(open))[0]
+	must(source.importKEKs([]protocol.WrappedKEK{kek.Wrapped}))
 
-		for _, officer := range officers.Keys[:n] {
-			box, err := locked.Shares.OpenFor(officer.Name, officer, opened.Key)
-			check(t, err)
-			_, err = ps.acceptShare(protocol.GivenShare{Set: locked.Shares.ID, Box: box})
-			check(t, err)
-		}
-		_, _ = ps.joinShares(struct{}{}) // it fails with too few shares
-		return ps.ceremony.unlock(o)
+	request := protocol.WrappedKey{Key: s.key, Target: "far", Serial: "far", KEK: &kek.BackupKEK}
+	expect.Error(t, "a backup without a lock", errorOf(source.wrap([]protocol.WrappedKey{request})), "are locked")
+	request.Lock = lock
+	wrapped := must(source.wrap([]protocol.WrappedKey{request}))
+	expect.Equal(t, "whether the blob is locked", protocol.IsLocked(wrapped[0].Blob), true)
+
+	proof := protocol.ProveBackup{Ledger: far.ceremony.open.Ledger, Keys: wrapped, Nonces: [][]byte{make([]byte, 32)}}
+	expect.Equal(t, "the failure of its proof", must(far.proveBackup(proof))[0].Why, "")
+	far.ceremony.setup.Guard.Secret = []byte("another run")
+	expect.Contains(t, "a proof without the signer's secret", must(far.proveBackup(proof))[0].Why, "the backup is damaged")
+}
+
+func TestSignerDecidesWhoUnlocksABackup(t *testing.T) {
+	g := newGuarded(t, "act")
+	honest := withSplitPIN(t, g.ceremony, 3)
+	lock := func(q protocol.LockBackup) (protocol.WrappedKey, error) {
+		return g.hideOfflineKey(protocol.WrappedKey{Key: newKeyObject(logformat.PurposeIssuer), Lock: &q})
 	}
 
-	_, err = unlockWith(1, key)
-	expect.Error(t, "one share", err, "needs the officers' shares")
+	strangers := protocol.LockBackup{UserList: officertest.New(t).UserList, PIN: honest.PIN}
+	locked := must(protocol.ParseLocked(must(lock(strangers)).Blob))
+	expect.Equal(t, "whether the officers can unlock it", locked.CanUnlock(g.officers.UserList), true)
+	expect.Equal(t, "whether the server's officers can", locked.CanUnlock(strangers.UserList), false)
+	expect.Equal(t, "the threshold, with a quorum of 2 and a PIN of 3 shares", locked.Shares.Threshold, 3)
+
+	lower := *honest
+	lower.PIN.Threshold = 2
+	expect.Error(t, "a lower threshold", errorOf(lock(lower)), "not the shares of the offline HSM's PIN")
+
+	afterUserListChange(g)
+	expect.Error(t, "former officers", errorOf(lock(*honest)), "are not those in force")
+}
+
+func TestSignerDecidesWhatKindOfHSMReceivesAKey(t *testing.T) {
+	copied := protocol.WrappedKey{}
+	backedUp := protocol.WrappedKey{KEK: &protocol.BackupKEK{}}
+	restored := protocol.WrappedKey{Key: protocol.KeyObject{Backup: &protocol.LockedBackup{}}}
+
+	for name, c := range map[string]struct {
+		request  protocol.WrappedKey
+		receiver protocol.Voucher
+		want     string
+	}{
+		"a backup to an online HSM":   {backedUp, protocol.Voucher{}, "backups go only to backup HSMs"},
+		"a copy to a backup HSM":      {copied, protocol.Voucher{Backup: true}, "backups go only to backup HSMs"},
+		"a restore to an online HSM":  {restored, protocol.Voucher{}, "as an offline HSM"},
+		"a restore to an offline HSM": {restored, protocol.Voucher{Role: protocol.RoleOffline}, ""},
+	} {
+		source := newWrapper(newGuarded(t, "act").ceremony)
+		source.receivers[1] = &c.receiver
+		expect.Outcome(t, name, source.checkBeforeVouching(nil, c.request, 1, 2), c.want)
+	}
+
+	g := newGuarded(t, "act")
+	asBackup := must(g.vouch(wrappedKEK))
+	asBackup.Backup = true
+	expect.Error(t, "a voucher that claims a backup HSM", g.checkVoucher(asBackup, wrappedKEK), unvouched)
+	asOffline := must(g.vouch(wrappedKEK))
+	asOffline.Role = protocol.RoleOffline
+	expect.Error(t, "a voucher that claims a role", g.checkVoucher(asOffline, wrappedKEK), unvouched)
+}
+
+func TestLockedBackupOpensOnlyAsApprovedAndWithAQuorumOfShares(t *testing.T) {
+	g := newGuarded(t, "act")
+	g.setup.Guard.Identity = newIdentity(t)
+	wrapped := []byte("the wrapped key")
+	request := protocol.WrappedKey{Key: newKeyObject(logformat.PurposeIssuer), Blob: wrapped, Lock: withSplitPIN(t, g.ceremony, 2)}
+	key, forged := request.Key, request.Key
+	key.Backup = &protocol.LockedBackup{Blob: must(g.lock(request)).Blob}
+	forged.Backup = &protocol.LockedBackup{Blob: must(g.lock(request)).Blob}
+
+	locked := must(protocol.ParseLocked(key.Backup.Blob))
+	expect.Equal(t, "whether the wrapped key shows", bytes.Contains(locked.Ciphertext, wrapped), false)
+	g.open.Acts = []string{quorum.UnlockBackupAct(key.Name, quorum.HexHash(sha256.Sum256(key.SPKI)), must(locked.Shares.Hash()))}
+
+	// unlockWith tries a blob after the first officers have given their shares of the approved backup.
+	unlockWith := func(n int, o protocol.KeyObject) ([]byte, error) {
+		ps := &pinShares{ceremony: g.ceremony}
+		opened := must(ps.newShareKey(protocol.AskShares{Sets: []protocol.ShareSet{locked.Shares}}))
+		for _, officer := range g.officers.Keys[:n] {
+			box := must(locked.Shares.OpenFor(officer.Name, officer, opened.Key))
+			must(ps.acceptShare(protocol.GivenShare{Set: locked.Shares.ID, Box: box}))
+		}
+		_, _ = ps.joinShares(struct{}{}) // it fails with too few shares
+		return g.unlock(o)
+	}
+
+	expect.Error(t, "one share", errorOf(unlockWith(1, key)), "needs the officers' shares")
+	expect.Equal(t, "the wrapped key", must(unlockWith(2, key)), wrapped)
 
 	renamed := key
 	renamed.Subject = []byte("another issuer")
-	_, err = unlockWith(2, renamed)
-	expect.Error(t, "another issuer name", err, "is not that of key")
+	expect.Error(t, "another issuer name", errorOf(unlockWith(2, renamed)), "is not that of key")
 
-	got, err := unlockWith(2, key)
-	check(t, err)
-	expect.Equal(t, "the wrapped key", got, wrapped)
+	expect.Error(t, "another backup", errorOf(unlockWith(2, forged)), notInGrant)
+	ask := protocol.AskShares{Sets: []protocol.ShareSet{must(protocol.ParseLocked(forged.Backup.Blob)).Shares}}
+	expect.Error(t, "the shares of another backup", g.send(protocol.CmdShareKey, ask), "not in the grant")
 
-	fewer, stricter := officers.UserList, officers.UserList
-	fewer.Officers = holders[:1]
-	stricter.Quorum = 3
-	stricter.Officers = append(holders[:2:2], quorum.Officer{Name: "new", SPKI: []byte("new")})
-	expect.Equal(t, "whether it fits the officers, fewer officers, and a higher quorum",
-		[]bool{locked.Fits(officers.UserList), locked.Fits(fewer), locked.Fits(stricter)}, []bool{true, false, false})
+	back := must(g.hideOfflineKey(protocol.WrappedKey{Key: key, Blob: wrapped}))
+	expect.Equal(t, "whether the wrapped key shows on its way back", bytes.Contains(back.Blob, wrapped), false)
 }
 
 func TestSharesOfABackupDoNotLiftTheEndOfAnActivation(t *testing.T) {

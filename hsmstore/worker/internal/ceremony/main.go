@@ -131,8 +131,6 @@ func (d dispatcher) dispatch(f protocol.Frame) (any, error) {
 		return decodeAndRun(f, d.wrapper.dropBackupKEKs)
 	case protocol.CmdBackupTest:
 		return decodeAndRun(f, d.wrapper.backupTest)
-	case protocol.CmdLockBackup:
-		return decodeAndRun(f, lockBackup)
 	case protocol.CmdTryWrap:
 		return decodeAndRun(f, c.tryWrap)
 	case protocol.CmdProve:

@@ -39,7 +39,7 @@ func (c *ceremony) mayCopy(w protocol.WrappedKey) error {
 		return c.checkGranted(quorum.AddHSMAct(w.Target, w.Serial, string(protocol.RoleOffline)))
 	}
 
-	// No HSM stores a copy that names a KEK; see [wrapper.unwrap].
+	// Only a backup HSM gets a copy that names a KEK, and no HSM stores it; see [wrapper.checkBeforeVouching] and [wrapper.unwrap].
 	isBackup := w.KEK != nil
 	if !isBackup {
 		if err := c.checkNotOffline(); err != nil {
@@ -102,6 +102,10 @@ func (c *ceremony) role() (protocol.Role, error) {
 // designation as a recipient, which tries a backup, and for any key's generation or import, which covers the key's backups. A KEK
 // alone exposes nothing: the source wraps keys to it only under its own check, mayCopy.
 func (c *ceremony) mayBackUp(recipient string) error {
+	if c.setup.Guarded() && !c.setup.Backup {
+		return fmt.Errorf("%w: the signer's configuration does not list %s as a backup HSM", quorum.ErrNotGranted, c.setup.HSM)
+	}
+
 	creating := []string{firstWord(quorum.GenerateKeyAct("", "", "", nil)), firstWord(quorum.ImportKeyAct("", "", "", nil, [32]byte{}))}
 	for _, act := range c.open.Acts {
 		backsUpHere := act == quorum.BackupAct(recipient, c.serial)

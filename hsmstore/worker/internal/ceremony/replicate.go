@@ -249,6 +249,9 @@ func (wr *wrapper) wrap(keys []protocol.WrappedKey) ([]protocol.WrappedKey, erro
 				return nil, token.Classify("destroying the unwrapped backup", err)
 			}
 		}
+		if keys[i], err = wr.ceremony.hideOfflineKey(keys[i]); err != nil {
+			return nil, fmt.Errorf("key %s: %w", w.Key.Name, err)
+		}
 		if keys[i].Voucher, err = wr.ceremony.vouch(wrappedCopy, withoutVoucher(keys[i])); err != nil {
 			return nil, err
 		}
@@ -268,8 +271,17 @@ func (wr *wrapper) checkBeforeVouching(t *keyops.Token, w protocol.WrappedKey, b
 	if receiver == nil || receiver.HSM != w.Target || receiver.Serial != w.Serial {
 		return fmt.Errorf("%w: the wrapping key is not that of HSM %.64q", quorum.ErrNotGranted, w.Target)
 	}
-	if w.Key.Backup != nil { // its encryption has bound it to the public half and the issuer name
-		return nil
+
+	// A backup needs fewer acts than a copy, so the signer's configuration decides which of the two this is.
+	if isBackup := w.KEK != nil; isBackup != receiver.Backup {
+		return fmt.Errorf("%w: HSM %s: backups go only to backup HSMs, and copies only to the others", quorum.ErrNotGranted, w.Target)
+	}
+
+	if w.Key.Backup != nil {
+		if receiver.Backup || receiver.Role != protocol.RoleOffline {
+			return fmt.Errorf("%w: the signer's configuration does not list %s as an offline HSM", quorum.ErrNotGranted, w.Target)
+		}
+		return nil // its encryption has bound it to the public half and the issuer name
 	}
 
 	pub, alg, err := keyalg.ParseSPKI(w.Key.SPKI, w.Key.Algorithm)
@@ -309,7 +321,7 @@ func (wr *wrapper) unwrap(keys []protocol.WrappedKey) ([]protocol.CreatedKey, er
 		return nil, err
 	}
 
-	for _, w := range keys {
+	for i, w := range keys {
 		if err := errors.Join(wr.ceremony.mayCopy(w), wr.ceremony.checkOwnName(w.Target)); err != nil {
 			return nil, err
 		}
@@ -318,6 +330,11 @@ func (wr *wrapper) unwrap(keys []protocol.WrappedKey) ([]protocol.CreatedKey, er
 		}
 		if err := wr.ceremony.checkVoucher(w.Voucher, wrappedCopy, withoutVoucher(w)); err != nil {
 			return nil, err
+		}
+		if w.Key.Backup != nil {
+			if keys[i].Blob, err = decrypt(wr.ceremony.relayKey(wrappedCopy), w.Blob, w.Key); err != nil {
+				return nil, err
+			}
 		}
 	}
 

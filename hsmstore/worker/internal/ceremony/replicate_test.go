@@ -101,6 +101,7 @@ func TestBackupHSMChecksEachStep(t *testing.T) {
 	acts := []string{quorum.BackupAct("far", "far"), quorum.BackupAct("other", "far"), quorum.RestoreAct([32]byte{1})}
 	source := s.wrapperOn(t, s.source, "m1", acts...)
 	far := s.wrapperOn(t, s.target, "far", acts...)
+	far.ceremony.setup.Backup = true
 
 	transport, err := source.newTransport(struct{}{})
 	check(t, err)

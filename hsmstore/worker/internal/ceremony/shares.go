@@ -63,12 +63,16 @@ func (ps *pinShares) newShareKey(q protocol.AskShares) (out protocol.OpenedForSh
 			return out, err
 		}
 
+		// A backup outlasts the state log, so the officers vouch for its set instead.
+		if set.Of == protocol.PINOfBackup && !ps.ceremony.namesBackup(hash) {
+			return out, fmt.Errorf("%w: the shares of this backup are not in the grant of this ceremony", quorum.ErrNotGranted)
+		}
+
 		known := a.Split[set.Of]
 		knowsNone := known.Current == "" && len(known.Drawn) == 0
 		madeHere := hash == known.Current || slices.Contains(known.Drawn, hash)
 		ofOtherNode := knowsNone && !setup.Guarded()
-		isNoPIN := set.Of == protocol.PINOfBackup
-		if madeHere || ofOtherNode || isNoPIN {
+		if madeHere || ofOtherNode || set.Of == protocol.PINOfBackup {
 			ours = append(ours, set)
 			out.Sets = append(out.Sets, set.ID)
 		}
@@ -326,7 +330,7 @@ func (ps *pinShares) maySplit(q protocol.NewShares) error {
 	userList := q.UserList
 	if w := ps.ceremony.open.SignedApproval; w != nil {
 		var err error
-		if userList, err = ps.userListInForce(w.UserList, q.UserList); err != nil {
+		if userList, err = ps.ceremony.userListInForce(w.UserList, q.UserList); err != nil {
 			return err
 		}
 	} else {
@@ -367,8 +371,8 @@ func (ps *pinShares) maySplit(q protocol.NewShares) error {
 
 // userListInForce returns the user list of the signed approval, or the server's user list if users were added since and the state log
 // confirms that.
-func (ps *pinShares) userListInForce(ofSignedApproval, claimed quorum.UserList) (quorum.UserList, error) {
-	a, err := statelog.Read(ps.ceremony.setup.Authority())
+func (c *ceremony) userListInForce(ofSignedApproval, claimed quorum.UserList) (quorum.UserList, error) {
+	a, err := statelog.Read(c.setup.Authority())
 	if err != nil {
 		return quorum.UserList{}, err
 	}
