@@ -25,6 +25,10 @@ const (
 	kindVerification = "verification" // the value is why it failed; stored only if that differs from the previous row
 	kindDownload     = "download"     // the number is the size of the audit log when the manifest was begun
 	kindVendor       = "vendor"       // the ID of a key whose vendor's backup was confirmed
+	kindDisk         = "disk"         // the value is where a software token was seen; stored only if that differs from the previous row
+
+	ownDisk   = "own"
+	elsewhere = "elsewhere"
 
 	passed = "passed" // the value of a verification that did not fail
 )
@@ -39,8 +43,10 @@ type Evidence struct {
 	Failures      map[string]string // by recipient: why its last verification failed
 	Downloads     map[string]uint64 // by recipient: a user has fetched a manifest with the keys that were wrapped before this entry
 	VendorBackups map[hsmstore.KeyID]bool
+	OnOwnDisk     map[string]bool // by recipient: it was last seen on the CA's own disk
 
-	verifications map[string]uint64 // by recipient: the number of its last row
+	// By recipient: the number of its last row of that kind.
+	verifications, sightings map[string]uint64
 }
 
 // ReadEvidence reads the evidence from the database.
@@ -52,7 +58,7 @@ func ReadEvidence(ctx context.Context, db Settings) (Evidence, error) {
 
 	e := Evidence{
 		Failures: map[string]string{}, Downloads: map[string]uint64{}, VendorBackups: map[hsmstore.KeyID]bool{},
-		verifications: map[string]uint64{},
+		OnOwnDisk: map[string]bool{}, verifications: map[string]uint64{}, sightings: map[string]uint64{},
 	}
 	for _, name := range slices.Sorted(maps.Keys(rows)) { // later numbers replace earlier ones
 		kind, rest, _ := strings.Cut(name, "/")
@@ -63,6 +69,9 @@ func ReadEvidence(ctx context.Context, db Settings) (Evidence, error) {
 		case kindVerification:
 			e.verifications[subject] = number
 			e.Failures[subject] = string(rows[name])
+		case kindDisk:
+			e.sightings[subject] = number
+			e.OnOwnDisk[subject] = string(rows[name]) == ownDisk
 		case kindDownload:
 			e.Downloads[subject] = number
 		case kindVendor:
@@ -90,6 +99,19 @@ func (e Evidence) verificationRows(recipient, failure string) []audit.RowChange 
 		failure = passed
 	}
 	return []audit.RowChange{numberedRow(kindVerification, recipient, e.verifications[recipient]+1, failure)}
+}
+
+// SightingRows returns the rows that store where a backup HSM was seen: none if that is known already.
+func (e Evidence) SightingRows(recipient string, onOwnDisk bool) []audit.RowChange {
+	if e.OnOwnDisk[recipient] == onOwnDisk {
+		return nil
+	}
+
+	where := elsewhere
+	if onOwnDisk {
+		where = ownDisk
+	}
+	return []audit.RowChange{numberedRow(kindDisk, recipient, e.sightings[recipient]+1, where)}
 }
 
 // Verify has a recipient unwrap each of its keys and sign a challenge with it. A failure is remembered until a verification passes.

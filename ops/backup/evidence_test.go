@@ -24,6 +24,23 @@ func (rows settingRows) Settings(_ context.Context, prefix string) (map[string][
 	return found, nil
 }
 
+func TestOwnDiskIsRememberedUntilTheTokenIsSeenElsewhere(t *testing.T) {
+	rows := settingRows{}
+	read := func() Evidence {
+		e, err := ReadEvidence(t.Context(), rows)
+		expect.ErrorIs(t, "ReadEvidence", err, nil)
+		return e
+	}
+
+	for _, onOwnDisk := range []bool{false, true, true, false, true} {
+		for _, row := range read().SightingRows("far", onOwnDisk) {
+			rows[row.(ca.PutSetting).Name] = row.(ca.PutSetting).Value
+		}
+		expect.Equal(t, "whether it was last seen on the CA's disk", read().OnOwnDisk["far"], onOwnDisk)
+	}
+	expect.Equal(t, "the rows, one for each change", len(rows), 3)
+}
+
 func TestFailedVerificationIsRememberedUntilOnePasses(t *testing.T) {
 	rows := settingRows{}
 	read := func() Evidence {

@@ -434,15 +434,15 @@ func TestRestoreIsPromisedOnlyWhenItWouldWork(whole *testing.T) {
 		expectStatus(false, "backup-hsm-same-disk")
 	})
 
-	t.Step("a token in its safe is one", func() {
+	t.Step("nor is it one after it has disappeared from that disk", func() {
 		program.Must(t, nil, "mv", tokens, tokens+".safe")
 		program.Must(t, nil, "mkdir", tokens)
 		restart()
-		expectStatus(true, "could be restored from far")
+		expectStatus(false, "backup-hsm-same-disk")
 		program.Must(t, nil, "mv", "-T", tokens+".safe", tokens)
 	})
 
-	t.Step("so is a token that is copied elsewhere", func() {
+	t.Step("a token that is copied elsewhere is a backup", func() {
 		p.Write("chancery.yaml", stated)
 		restart()
 		expectStatus(true, "could be restored from far")

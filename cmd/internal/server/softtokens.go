@@ -21,6 +21,9 @@ import (
 type softTokens struct {
 	mu    sync.Mutex
 	disks map[string]tokenDisk // by the token's settings
+
+	// By backup HSM: what this process has last stored. It stores only changes, so nodes that disagree do not add rows in turn.
+	stored sync.Map
 }
 
 type tokenDisk struct {
@@ -28,33 +31,37 @@ type tokenDisk struct {
 	asked time.Time
 }
 
-// onOwnDisk reports whether a backup HSM shares a disk with the CA's data or its software tokens, unless it is copied elsewhere.
-func (s *softTokens) onOwnDisk(ctx context.Context, cfg *config.Config, name string) (bool, error) {
+// onOwnDisk reports whether a backup HSM shares a disk with the CA's data or its software tokens, unless it is copied elsewhere. That is
+// not known of a software token that is absent. Other checks report a configuration that does not load.
+func (s *softTokens) onOwnDisk(ctx context.Context, cfg *config.Config, name string) (onOwnDisk, known bool) {
 	at := slices.IndexFunc(cfg.HSM.Backups, func(m config.HSMConfig) bool { return m.Name == name })
-	if at < 0 || cfg.HSM.Backups[at].CopiedElsewhere {
-		return false, nil
+	if at < 0 {
+		return false, false
+	}
+	if cfg.HSM.Backups[at].CopiedElsewhere {
+		return false, true
 	}
 
 	backups, err := cfg.Backups()
 	if err != nil {
-		return false, err
+		return false, false
 	}
 	disk, found := s.diskOf(ctx, backups[at])
 	if !found {
-		return false, nil
+		return false, !distro.IsModule(backups[at].Module)
 	}
 	if disk.LostWith(disks.All(cfg.OwnFolders()...)...) {
-		return true, nil
+		return true, true
 	}
 
 	hsms, err := cfg.HSMs()
 	if err != nil {
-		return false, err
+		return false, false
 	}
 	return slices.ContainsFunc(hsms, func(m hsmstore.HSMConfig) bool {
 		theirs, found := s.diskOf(ctx, m)
 		return found && disk.LostWith(theirs)
-	}), nil
+	}), true
 }
 
 // diskOf returns the file system of a SoftHSM token that is connected. While the signer does not answer, the last answer stands.
@@ -87,7 +94,8 @@ func manifestsElsewhere(cfg *config.Config) bool {
 	return err == nil && !lost
 }
 
-// backupHSMOnOwnDisk is [softTokens.onOwnDisk] with the configuration as it is now. Other checks report a configuration that does not load.
+// backupHSMOnOwnDisk is [softTokens.onOwnDisk] with the configuration as it is now. An absent token may be in a safe, or deleted, so it
+// counts as being where it was last seen.
 func (s *openCA) backupHSMOnOwnDisk(ctx context.Context, name string) bool {
 	if s.dev {
 		return false
@@ -97,6 +105,24 @@ func (s *openCA) backupHSMOnOwnDisk(ctx context.Context, name string) bool {
 	if err != nil {
 		cfg = s.cfg
 	}
-	onOwnDisk, _ := s.softTokens.onOwnDisk(ctx, cfg, name)
+	onOwnDisk, known := s.softTokens.onOwnDisk(ctx, cfg, name)
+	if last, _ := s.softTokens.stored.Load(name); known && last == onOwnDisk {
+		return onOwnDisk
+	}
+
+	evidence, err := backup.ReadEvidence(ctx, s.db)
+	if !known {
+		return err != nil || evidence.OnOwnDisk[name]
+	}
+
+	if rows := evidence.SightingRows(name, onOwnDisk); err == nil && rows != nil {
+		err = s.ledger.Write(ctx, rows...)
+	}
+	if err != nil {
+		s.log.Warn("the location of a backup HSM is not stored yet", "hsm", name, "err", err)
+		return onOwnDisk
+	}
+
+	s.softTokens.stored.Store(name, onOwnDisk)
 	return onOwnDisk
 }
