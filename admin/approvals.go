@@ -85,6 +85,8 @@ type Config struct {
 	// UserListChanged notifies others of a user list that came into force; it may be nil. Its return value appears in the result of the
 	// act.
 	UserListChanged func(ctx context.Context, h History) error
+	// CheckUserList refuses a change of the user list that would lose something which only the officers can unlock; it may be nil.
+	CheckUserList func(ctx context.Context, now, next quorum.UserList) error
 	// Ended returns row changes to commit when a proposal ends, such as notifications; it may be nil.
 	Ended func(rec Record, to State, reason string) []audit.RowChange
 	// Proposed may vote on a new proposal before its requester is answered; it may be nil.

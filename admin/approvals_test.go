@@ -39,6 +39,7 @@ func TestMain(m *testing.M) {
 // room is an approval service on a real database and ledger.
 type room struct {
 	tokenOver atomic.Bool // the admin token has stopped
+	needed    int         // how many officers a change of users must leave
 
 	*college
 	t         *testing.T
@@ -111,6 +112,12 @@ func (r *room) build(userList quorum.UserList) {
 			testAction: {Acts: checkTestAction, Execute: r.execute}, admin.SignFile: {Acts: checkTestAction, Execute: r.execute},
 		},
 		TokenOver: func(context.Context) (bool, error) { return r.tokenOver.Load(), nil },
+		CheckUserList: func(_ context.Context, _, next quorum.UserList) error {
+			if len(next.Officers) < r.needed {
+				return errors.New("too few officers for the backup")
+			}
+			return nil
+		},
 	})
 	if err != nil {
 		r.t.Fatal(err)

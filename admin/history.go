@@ -333,11 +333,18 @@ func (b *Approvals) mayChange(ctx context.Context, f inForce, action string, par
 			f.userList.Version, f.digest, f.userList.Version+1)
 	}
 
-	return b.checkNoLockout(ctx, p.UserList)
+	return b.checkNoLockout(ctx, f.userList, p.UserList)
 }
 
-// checkNoLockout refuses a user list under which no request could be approved any more, not even one that repairs the list.
-func (b *Approvals) checkNoLockout(ctx context.Context, next quorum.UserList) error {
+// checkNoLockout refuses a user list under which no request could be approved any more, not even one that repairs the list. It also
+// asks Config.CheckUserList.
+func (b *Approvals) checkNoLockout(ctx context.Context, now, next quorum.UserList) error {
+	if b.cfg.CheckUserList != nil {
+		if err := b.cfg.CheckUserList(ctx, now, next); err != nil {
+			return err
+		}
+	}
+
 	if b.cfg.TokenOver == nil || SelfSufficient(next) {
 		return nil
 	}
@@ -393,7 +400,7 @@ func (b *Approvals) changeUserList(ctx context.Context, g *Grant, parameters []b
 	}
 
 	// The admin token may have stopped since then too.
-	if err := b.checkNoLockout(ctx, next); err != nil {
+	if err := b.checkNoLockout(ctx, f.userList, next); err != nil {
 		return nil, err
 	}
 

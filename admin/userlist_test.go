@@ -783,6 +783,15 @@ func TestReason(t *testing.T) {
 	}
 }
 
+func TestNoChangeLosesWhatOnlyTheOfficersCanUnlock(t *testing.T) {
+	r := newRoom(t, 2, "ada", "bob", "cyd")
+	r.needed = 3
+	r.run()
+
+	err := r.change(func(n *quorum.UserList) { n.Officers = n.Officers[:2] })
+	expect.Error(t, "removing an officer", err, "too few officers for the backup")
+}
+
 func TestNoChangeLeavesEveryRequesterInTheQuorum(t *testing.T) {
 	r := newRoom(t, 2, "ada", "bob", "cyd")
 	r.run()

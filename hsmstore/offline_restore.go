@@ -7,11 +7,13 @@ import (
 	"strings"
 
 	"chancery/admin"
+	"chancery/admin/quorum"
 	"chancery/audit"
 	"chancery/hsmstore/internal/keybackup"
 	"chancery/hsmstore/internal/process"
 	"chancery/hsmstore/internal/transfer"
 	"chancery/hsmstore/protocol"
+	"chancery/internal/refusal"
 )
 
 // An offline HSM that joins takes over the keys of offline HSMs that are lost, from their locked backups. That takes a vote, like every
@@ -59,6 +61,22 @@ func (ms *Membership) strandedKeys(m *hsm) []*Key {
 func (m *hsm) isGivenUp() bool {
 	state := m.status().State
 	return m.cfg.Role == RoleOffline && (state == Fenced || state == Absent && !m.cluster.severalNodes)
+}
+
+// CheckUserList refuses a change of users after which nobody could unlock a key that exists only in its backups. The error is then a
+// *refusal.Error.
+func (ms *Membership) CheckUserList(ctx context.Context, now, next quorum.UserList) error {
+	for _, k := range ms.strandedKeys(&hsm{cfg: process.Launcher{Role: RoleOffline}}) {
+		lost, err := ms.backups.LocksOut(ctx, k.id, now, next)
+		if err != nil {
+			return err
+		}
+		if lost {
+			return refusal.New(refusal.BadProposal, "parameters", "the key %s exists only in its backup, and too few officers could "+
+				"unlock that afterwards; first restore the key to a new offline HSM: chancery hsm add NAME", k.name)
+		}
+	}
+	return nil
 }
 
 // lockedBackupsFor returns the backups of the keys that a joining HSM takes over.

@@ -213,6 +213,23 @@ func TestBackupOfAnOfflineKeyFollowsTheQuorum(t *testing.T) {
 	expectBackup(2, "deep")
 	backUp()
 	expectBackup(3)
+
+	// Once the key exists only in its backup, the officers who can unlock that must stay.
+	now := quorum.UserList{Quorum: 2}
+	for _, k := range c.keys {
+		officer, err := k.Officer()
+		must(err)
+		now.Officers = append(now.Officers, officer)
+	}
+	fewer := quorum.UserList{Quorum: 2, Officers: now.Officers[:2]}
+	membership := c.Store.Membership
+	expect.ErrorIs(t, "fewer officers, with the HSM", membership.CheckUserList(t.Context(), now, fewer), nil)
+
+	must(c.Store.Custody.Deactivate(t.Context(), "vault", "test"))
+	must(membership.Fence(t.Context(), "vault", "it is lost"))
+	expect.Error(t, "fewer officers, without the HSM", membership.CheckUserList(t.Context(), now, fewer), "exists only in its backup")
+	expect.ErrorIs(t, "the same officers", membership.CheckUserList(t.Context(), now, now), nil)
+	expect.ErrorIs(t, "a backup that is beyond reach already", membership.CheckUserList(t.Context(), fewer, fewer), nil)
 }
 
 func TestOnlineHSMIsNotActivated(t *testing.T) {

@@ -89,6 +89,11 @@ func (f *Facts) databaseRestorable() bool {
 	return external || slices.ContainsFunc(f.Sets, func(s sets.State) bool { return s.Restorable(f.Now) == nil })
 }
 
+// waitsInBackup reports whether a CA that is still needed has its key only in a backup from before a restore. No new manifest has that key.
+func (f *Facts) waitsInBackup(i Issuer) bool {
+	return f.AwaitOfflineHSM[i.Key] && !i.Closed && i.Successor == ""
+}
+
 // Readiness says what could be restored today.
 type Readiness struct {
 	Keys, Database bool
@@ -115,7 +120,7 @@ func (f *Facts) Readiness() (r Readiness) {
 		}
 	}
 
-	r.Keys = (r.From != nil || !needsHSM) && len(f.KeysIn(KeyUnwrappable)) == 0
+	r.Keys = (r.From != nil || !needsHSM) && len(f.KeysIn(KeyUnwrappable)) == 0 && !slices.ContainsFunc(f.Issuers, f.waitsInBackup)
 	r.Database = f.databaseRestorable()
 	return r
 }

@@ -36,6 +36,9 @@ func TestRestoreIsPromisedOnlyFromEvidence(t *testing.T) {
 			f.LeftOut["release"] = "adopted"
 			f.VendorBackups = map[string]bool{"release": true}
 		}, health.KeyWithVendor, true},
+		"a root that waits for an offline HSM": {func(f *facts) {
+			f.AwaitOfflineHSM = map[string]bool{"root": true}
+		}, health.KeyRestorable, false},
 		"a downloaded manifest": {func(f *facts) {
 			withSet(f, true)
 			f.Recipients[0].Downloaded = 9

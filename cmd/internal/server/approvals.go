@@ -35,6 +35,7 @@ func (s *servingCA) buildApprovals(ctx context.Context) error {
 	cfg.SignerTerms = s.signingLimits()
 	cfg.Ended = s.proposalEnded
 	cfg.RequesterWithdrawn = s.serviceAccounts.RequesterWithdrawn
+	cfg.CheckUserList = s.hsm.Membership.CheckUserList
 	cfg.TokenOver = s.adminToken.Stopped
 	cfg.HoldStoppedNode = s.db.HoldStoppedNode
 	cfg.Nodes = s.db

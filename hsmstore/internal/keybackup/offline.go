@@ -106,8 +106,8 @@ type Locked struct {
 	isMember bool // the token has replaced the HSMs
 }
 
-// FindLocked returns a backup from which an offline key can be restored; nil if the key has none. It prefers a former backup HSM that has
-// replaced the HSMs, and then a backup HSM whose shares fit the current officers.
+// FindLocked returns a backup from which an offline key can be restored; nil if the key has none. It prefers a backup that the current
+// officers can unlock, and among those a former backup HSM that has replaced the HSMs.
 func (s *Service) FindLocked(ctx context.Context, k record.KeyRecord) (best *Locked, err error) {
 	recipients, err := s.Recipients(ctx)
 	if err != nil {
@@ -139,15 +139,15 @@ func (s *Service) FindLocked(ctx context.Context, k record.KeyRecord) (best *Loc
 			continue
 		}
 
-		current, err := s.isCurrent(ctx, b)
+		history, err := s.cfg.Approvals.History(ctx)
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("reading the officers who hold shares: %w", err)
 		}
 		rank := 0
-		switch {
-		case current && found.isMember:
+		switch unlockable := locked.CanUnlock(history.Current()); {
+		case unlockable && found.isMember:
 			rank = 2
-		case current:
+		case unlockable:
 			rank = 1
 		}
 		if rank > bestRank {
@@ -159,6 +159,32 @@ func (s *Service) FindLocked(ctx context.Context, k record.KeyRecord) (best *Loc
 		return nil, unreachable
 	}
 	return best, nil
+}
+
+// LocksOut reports whether a backup of the key can be unlocked under the current user list, and none under the next. It counts the backup
+// HSMs that are not connected too.
+func (s *Service) LocksOut(ctx context.Context, key protocol.KeyID, now, next quorum.UserList) (locksOut bool, err error) {
+	recipients, err := s.Recipients(ctx)
+	if err != nil {
+		return false, fmt.Errorf("reading backup recipients: %w", err)
+	}
+
+	for _, r := range recipients {
+		blobs, err := s.cfg.Stored.Backups(ctx, r.Name)
+		if err != nil {
+			return false, fmt.Errorf("reading the backups of %s: %w", r.Name, err)
+		}
+		locked, err := protocol.ParseLocked(blobsByKey(blobs)[key].Blob)
+		if err != nil {
+			continue
+		}
+
+		if locked.CanUnlock(next) {
+			return false, nil
+		}
+		locksOut = locksOut || locked.CanUnlock(now)
+	}
+	return locksOut, nil
 }
 
 // locate finds the token of a locked backup among the HSMs, or else in hsm.backups.
