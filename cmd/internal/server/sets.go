@@ -46,6 +46,7 @@ func (s *openCA) buildSets(ctx context.Context) error {
 		Anchor:        anchor,
 		Secret:        s.secret,
 		StateLogs:     s.stateLogsOfTokens,
+		Settings:      s.cfg.Files(),
 		Files:         s.filesOfSet,
 		CopyDatabase:  func(ctx context.Context, file string) error { return dbstore.Copy(ctx, s.cfg.Database, file) },
 		WorkDir:       s.cfg.BackupWorkDir(),
@@ -113,14 +114,11 @@ func (s *openCA) stateLogsOfTokens() (paths []string) {
 	return paths
 }
 
-// filesOfSet writes new manifests, and returns them with the configuration and the workers' journals.
+// filesOfSet writes new manifests, and returns them with the workers' journals.
 func (s *openCA) filesOfSet(ctx context.Context) map[string]string {
 	files := map[string]string{}
 	add := func(folder, file string) { files[path.Join(folder, filepath.Base(file))] = file }
 
-	for _, file := range s.cfg.Files() {
-		add(sets.Settings, file)
-	}
 	for _, m := range s.hsm.HSMs() {
 		add(sets.Journals, s.cfg.WorkerJournal(m.Name))
 	}

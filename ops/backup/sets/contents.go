@@ -8,6 +8,7 @@ import (
 	"encoding/json/v2"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"io/fs"
 	"os"
@@ -43,6 +44,8 @@ type Source struct {
 	Secret          []byte // of the database; nil: there is none
 	// StateLogs returns the paths of the tokens' state logs, whose names match [stateLogNames]. It may be nil.
 	StateLogs func() []string
+	// Settings are the paths of the configuration files. No update has them, so a change needs a new set.
+	Settings []string
 	// Files returns the other files of a set: their paths, by their names in it. Files that do not exist are left out.
 	Files func(ctx context.Context) map[string]string
 
@@ -65,6 +68,15 @@ type Source struct {
 
 	// Disasters returns the disasters that the audit log has gone through.
 	Disasters func(ctx context.Context) (Disasters, error)
+}
+
+// settingsSum changes with the configuration files. A file that cannot be read counts as empty.
+func (s Source) settingsSum() (sum uint32) {
+	for _, file := range s.Settings {
+		text, _ := os.ReadFile(file)
+		sum = crc32.Update(sum, crc32.IEEETable, text)
+	}
+	return sum
 }
 
 // Disasters are the events after which the earlier sets no longer lead to the present.
@@ -125,7 +137,11 @@ func (s Source) pack(ctx context.Context, to io.Writer, label innerLabel, keys [
 	}
 
 	// The manifests come before the database, so that it has their entries, and the journals after it.
-	for name, file := range s.Files(ctx) {
+	files := s.Files(ctx)
+	for _, file := range s.Settings {
+		files[path.Join(Settings, filepath.Base(file))] = file
+	}
+	for name, file := range files {
 		if err := z.addFile(name, file); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}

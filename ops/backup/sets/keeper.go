@@ -6,6 +6,7 @@ import (
 	"encoding/json/v2"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -239,10 +240,15 @@ func (k *Keeper) isDue(ctx context.Context, s *site, now time.Time) (bool, error
 	if err := s.check(ctx); err != nil {
 		return false, err
 	}
+	if err := s.rereadPart(ctx); errors.Is(err, ErrDamaged) {
+		k.cfg.Log.Error("ALARM: the destination has damaged a backup, so a new one is written", "to", s.Name, "err", err)
+	} else if err != nil {
+		return false, err
+	}
 
 	has := s.newest()
 	age := now.Sub(has.Made)
-	current := age >= 0 && age < Interval && !has.Stale
+	current := age >= 0 && age < Interval && !has.Stale && has.Settings == k.cfg.Source.settingsSum()
 	if protected := k.cfg.Source.Protected; protected != nil {
 		since := protected()
 		lacksSecret := has.Made.Before(since) && !since.After(now)
@@ -355,6 +361,7 @@ func (k *Keeper) send(ctx context.Context, all []*delivery, made time.Time) (pro
 
 	written := progress{Made: made, Ledger: source.Ledger, Disasters: disasters, Keys: keys.Text}
 	written.Secret = k.secretFor(written)
+	written.Settings = source.settingsSum()
 	if damage := source.Damage(); damage != nil {
 		written.Damage = damage.Error()
 	}
@@ -368,6 +375,7 @@ func (k *Keeper) send(ctx context.Context, all []*delivery, made time.Time) (pro
 		Damaged: written.Damage != "",
 	}
 	parts := &partWriter{store: func(n int, part []byte) error {
+		written.Parts = append(written.Parts, crc32.ChecksumIEEE(part))
 		return store(func(set string) string { return partName(set, n) }, part)
 	}}
 	if written.Sent, err = source.pack(ctx, parts, innerLabel{Label: label, Secret: written.Secret}, keys.Recipients); err != nil {

@@ -6,12 +6,14 @@ import (
 	"encoding/json/v2"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"os"
 	"path/filepath"
 	"slices"
 	"sync"
 	"time"
 
+	"chancery/audit/archive"
 	"chancery/internal/redolog"
 	"chancery/internal/safefile"
 )
@@ -26,6 +28,9 @@ type progress struct {
 	Disasters Disasters `json:"disasters"`
 	Keys      string    `json:"keys"`
 	Secret    string    `json:"secret"`
+
+	Parts    []uint32 `json:"parts,omitempty"`   // their CRC-32
+	Settings uint32   `json:"settings,omitzero"` // see [Source.settingsSum]
 
 	Damage   string    `json:"damage,omitzero"`    // what was wrong with the database when the set was made
 	LastGood time.Time `json:"last_good,omitzero"` // when the last set without damage was made
@@ -65,7 +70,10 @@ type site struct {
 	// removing has a limit of its own, so that updates continue while a large folder is slowly pruned.
 	removing withTimeout
 
-	wroteAlone bool // the last set needed a second snapshot; guarded by Keeper.writing
+	// These are guarded by Keeper.writing.
+	wroteAlone bool      // the last set needed a second snapshot
+	reread     time.Time // when a part was last found intact
+	nextPart   int
 
 	sending     sync.Mutex // is held while the progress changes
 	askedForSet time.Time  // guarded by sending
@@ -188,6 +196,33 @@ func (s *site) check(ctx context.Context) error {
 		return nil
 	}
 	return s.compare(ctx, has)
+}
+
+// bucketRereadInterval is long because a bucket guards its objects itself, and charges for each byte that is read.
+const bucketRereadInterval = time.Hour
+
+// rereadPart reads the next part of the set again, and gives up the set if that has changed. The caller holds Keeper.writing.
+func (s *site) rereadPart(ctx context.Context) error {
+	has := s.newest()
+	_, isFolder := s.Place.(Folder)
+	if len(has.Parts) == 0 || !isFolder && time.Since(s.reread) < bucketRereadInterval {
+		return nil
+	}
+
+	n := s.nextPart % len(has.Parts)
+	part, err := s.place.Get(ctx, partName(has.Set, n))
+	if err != nil && !errors.Is(err, archive.ErrAltered) {
+		return fmt.Errorf("reading backup %s again: %w", has.Set, err)
+	}
+	if crc32.ChecksumIEEE(part) == has.Parts[n] {
+		s.reread = time.Now()
+		s.nextPart++
+		return nil
+	}
+
+	s.sending.Lock()
+	defer s.sending.Unlock()
+	return errors.Join(fmt.Errorf("backup %s: %w", has.Set, ErrDamaged), s.save(progress{}))
 }
 
 // compare is [site.check] for a caller who holds s.sending.

@@ -49,6 +49,30 @@ func TestSetFromBeforeARecoveryIsNotRestorable(t *testing.T) {
 	expect.Outcome(t, "with a new set", n.restorable(0), "")
 }
 
+func TestSetThatWasDamagedAtTheDestinationIsReplaced(t *testing.T) {
+	n := newNode(t)
+	set := n.backUp()
+	expect.Outcome(t, "cutting a part", os.Truncate(filepath.Join(n.folder, partName(set.Name, 0)), 100), "")
+
+	expect.Equal(t, "a set is due", n.isDue(0), true)
+	n.restart()
+	expect.ErrorIs(t, "until it is written", n.restorable(0), ErrNoSet)
+}
+
+func TestChangedConfigurationNeedsANewSet(t *testing.T) {
+	n := newNode(t)
+	n.cfg.Source.Settings = []string{filepath.Join(n.cfg.StateDir, "chancery.yaml")}
+	n.write("chancery.yaml", "first\n")
+	n.restart()
+	n.backUp()
+	expect.Equal(t, "a set is due", n.isDue(0), false)
+
+	n.write("chancery.yaml", "second\n")
+	expect.Equal(t, "a set is due after the change", n.isDue(0), true)
+	settings, _ := n.unpacked(n.backUp(), Settings+"/chancery.yaml")
+	expect.Equal(t, "the file in it", settings, "first\nsecond\n")
+}
+
 func TestJournalsAloneDoNotKeepASetCurrent(t *testing.T) {
 	n := newNode(t)
 	set := n.backUp()

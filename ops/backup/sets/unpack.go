@@ -147,7 +147,7 @@ func (s Set) decryptTo(ctx context.Context, keys []age.Identity, to io.Writer) (
 	case err == nil, errors.Is(err, ErrOtherKey), IsLocal(err):
 		return size, err
 	}
-	return 0, damaged(err)
+	return 0, damaged(fmt.Errorf("%.120v", err)) // age quotes the whole line of a damaged header
 }
 
 // extractFile makes a regular file whatever the entry says, and root keeps it inside the folder.
