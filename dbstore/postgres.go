@@ -390,7 +390,7 @@ func postgresError(err error) error {
 			return fmt.Errorf("%w: %w: %w", audit.ErrUnavailable, audit.ErrDiskFull, err)
 		case IsOutOfConnections(err):
 			return fmt.Errorf("%w: %s: %w", audit.ErrUnavailable, moreConnections, err)
-		case pe.Code == invalidPassword:
+		case IsWrongPassword(err):
 			return fmt.Errorf("%w: %s: %w", audit.ErrUnavailable, currentPassword, err)
 		case strings.HasPrefix(pe.Code, "08"), strings.HasPrefix(pe.Code, "53"), strings.HasPrefix(pe.Code, "57"),
 			strings.HasPrefix(pe.Code, "58"),

@@ -65,13 +65,17 @@ func isRemote(host string) bool {
 	return err != nil || !a.IsLoopback()
 }
 
-// invalidPassword is a SQLSTATE (PostgreSQL manual, appendix A).
-const invalidPassword = "28P01"
+// IsWrongPassword reports whether a login was refused with invalid_password (PostgreSQL manual, appendix A). PgBouncer gives each of its
+// own errors the code of protocol_violation, so only the text tells (disconnect_client in its objects.c).
+func IsWrongPassword(err error) bool {
+	refused, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && (refused.Code == "28P01" || refused.Code == "08P01" && strings.HasSuffix(refused.Message, "authentication failed"))
+}
 
 // explainConnection is [withoutSecret]. It adds a remedy if a server was reached, and refuses the password or lacks the verified TLS that
 // its URL implies.
 func explainConnection(dsn string, err error) error {
-	if refused, ok := errors.AsType[*pgconn.PgError](err); ok && refused.Code == invalidPassword && !HasPassword(dsn) {
+	if IsWrongPassword(err) && !HasPassword(dsn) {
 		return fmt.Errorf("%w; %s", withoutSecret(err), PasswordAdvice)
 	}
 

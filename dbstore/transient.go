@@ -30,7 +30,7 @@ func IsTransient(err error) bool {
 
 	var se sqlite3.Error
 	switch {
-	case err == nil:
+	case err == nil, IsWrongPassword(err):
 		return false
 	case errors.As(err, &pe):
 		// connection exceptions, too many connections, shutting down or starting up

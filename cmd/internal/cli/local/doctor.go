@@ -251,6 +251,9 @@ func databaseStep(cfg *config.Config, err error) protocol.Step {
 	}
 	switch {
 	case !s.Failed():
+	case dbstore.IsWrongPassword(err):
+		s.Cause = "the database password is wrong"
+		s.Next = dbstore.PasswordAdvice
 	case dbstore.IsOutOfConnections(err):
 		s.Cause = "PostgreSQL has no free connection"
 		s.Next = "raise max_connections, or the role's connection limit"
