@@ -46,7 +46,9 @@ func (*watchedOutput) Sync() error { return os.Stdout.Sync() }
 
 // printError writes the error with which the program ends, on one line.
 func printError(w io.Writer, err error, asJSON bool) {
-	message := strings.ReplaceAll(docs.WithCommands(err.Error()), "\n", "; ")
+	// Several parts of a server may have stopped with the same error.
+	lines := slices.Compact(strings.Split(docs.WithCommands(err.Error()), "\n"))
+	message := strings.Join(lines, "; ")
 	if !asJSON {
 		fmt.Fprintln(w, "chancery: "+plaintext.ShowControls(message))
 		return

@@ -142,6 +142,8 @@ func (e backupChecks) restore() {
 
 func (e backupChecks) summarizeKeys(ready Readiness) {
 	switch r := ready.From; {
+	case !ready.Keys && len(e.Sets) > 0 && len(e.KeysIn(KeyManifestLocal)) > 0:
+		e.summarize(healthcheck.Restore, "no current backup is known to be off this machine")
 	case !ready.Keys:
 		e.summarize(healthcheck.Restore, "the keys could not all be restored today")
 	case r == nil:

@@ -25,7 +25,7 @@ func describeReplacement(p admin.ReplaceParameters) request.Description {
 	}
 
 	d := request.Irreversible(phrase.Of("use the backup HSM %s to replace the lost HSMs %s", p.Recipient, phrase.List(lost)),
-		phrase.Of("The CA continues with %s from the backup HSM. All other keys are lost.", countKeys(p.Keys)))
+		phrase.Of("The CA continues with %s from the backup HSM. The lost HSMs' other keys are gone.", countKeys(p.Keys)))
 	d.Rows = append(keptRows(p), lostRows(p)...)
 	d.CoversParameters = true
 	return d

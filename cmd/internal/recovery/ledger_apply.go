@@ -88,7 +88,6 @@ func (a *approvedRecovery) apply(ctx context.Context, options applyOptions) (*Le
 
 	// The request also has the losses that no replay shows, and the warnings that ask for further steps.
 	result.NotBack = slices.Concat(a.decided.NotBack, without(result.NotBack, a.decided.NotBack))
-	hasWarning := slices.ContainsFunc(a.decided.NotBack, func(line string) bool { return strings.HasPrefix(line, "WARNING") })
 
 	// 4. What only this node knows, and the serials.
 	local := policies().Gather(a.loss)
@@ -101,7 +100,7 @@ func (a *approvedRecovery) apply(ctx context.Context, options applyOptions) (*Le
 	result.LocalNotBack = without(replayed.NotBack, a.decided.NotBack)
 
 	serials := slices.Concat(local.Serials, a.signed.Serials)
-	if result.EntriesLost || len(result.LocalNotBack) > 0 || hasWarning {
+	if len(result.NotBack) > 0 || len(result.LocalNotBack) > 0 {
 		if err := a.keepLosses(ctx, slices.Concat(a.decided.NotBack, result.LocalNotBack), serials); err != nil {
 			return nil, fmt.Errorf("listing the losses: %w", err)
 		}

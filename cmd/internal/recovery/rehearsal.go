@@ -101,7 +101,8 @@ func (s *Site) evaluateRehearsal(keys *KeyProof, tokens []token, maxAge time.Dur
 	// If tokens respond and none was chosen, they hold none of the keys, although the operator counts on them.
 	for _, t := range tokens {
 		if t.err == nil && keys == nil {
-			s.warnings = append(s.warnings, t.name+" is not a backup HSM of this CA; see chancery hsm backup --designate")
+			s.warnings = append(s.warnings, t.name+" is not a backup HSM of this CA: it was never designated, or it has been wiped. "+
+				"On the server, chancery hsm backup "+t.name+" --verify tells which")
 		}
 	}
 	if len(s.warnings) > 0 {

@@ -11,6 +11,7 @@ import (
 	"chancery/admin"
 	"chancery/cmd/internal/server"
 	"chancery/dbstore/tables"
+	"chancery/hsmstore"
 	"chancery/ops/requests"
 )
 
@@ -74,7 +75,7 @@ func (s *Site) planRecovery(ctx context.Context, db *candidateDatabase, tokens [
 				return err
 			}
 		}
-		plan.Found = slices.Concat(s.found(db, journals), describeHSMs(working, tokens), lists)
+		plan.Found = slices.Concat(s.found(db, journals), describeHSMs(working, tokens), untestedHSMs(planned.HSMs), lists)
 
 		hasSecret := s.foundSecret == nil && r.unchecked != withoutSecret
 		nodeIsIntact := db.inPlace() && journals.local && hasSecret && len(working) > 0
@@ -137,6 +138,17 @@ func describeHSMs(working []string, tokens []token) []string {
 		return append([]string{"no HSM that answers"}, unresponsive(tokens)...)
 	}
 	return append([]string{"HSMs that answer: " + strings.Join(working, ", ")}, unresponsive(tokens)...)
+}
+
+// untestedHSMs describes the offline HSMs. They do not answer without the officers' shares, so a recovery keeps them.
+func untestedHSMs(all []hsmstore.HSMRecord) (lines []string) {
+	for _, m := range all {
+		if m.Role == hsmstore.RoleOffline && m.Standing != hsmstore.StandingRemoved {
+			lines = append(lines, "the offline HSM "+m.Name+", which is not tested and stays. If it is lost too, replace it afterwards; "+
+				"see docs/certificates/authorities.md#keep-a-root-offline")
+		}
+	}
+	return lines
 }
 
 // requestReplacement returns the request that lets the backup HSM take over, and its parameters.

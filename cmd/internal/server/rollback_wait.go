@@ -174,8 +174,8 @@ func uncheckedFinding(missing []string) api.Finding {
 		Job: "server", Check: "not-ready", Severity: "broken",
 		Text: "The server grants nothing until it has checked for a rollback, and has no answer from " +
 			strings.Join(missing, " or ") + ".",
-		Remedy: "Fix the error in the server's log. Or, if neither this machine nor the database was restored from a snapshot, " +
-			"run on the server: chancery audit confirm-no-rollback",
+		Remedy: "Mount or reconnect it; the server's log has the error. Or, if neither this machine nor the database " +
+			"was restored from a snapshot, run on the server: chancery audit confirm-no-rollback",
 	}
 }
 

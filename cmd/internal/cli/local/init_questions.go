@@ -38,7 +38,7 @@ func (m *machineFlags) flags(c *cobra.Command) {
 		"PKCS #11 `URI` of a token for the keys (repeatable: alpha, beta, gamma, delta), or softhsm for a trial with three tokens")
 	f.StringVar(&m.backupHSM, "backup-hsm", "", "`URI` of the backup HSM far, which can restore the keys, or softhsm")
 	f.StringVar(&m.offlineHSM, "offline-hsm", "",
-		"`URI` of the HSM vault for the root, or softhsm; it signs only when officers activate it, and has no backup")
+		"`URI` of the HSM vault for the root, or softhsm; it signs only when officers activate it")
 	f.BoolVar(&m.splitSOPINs, "split-so-pins", false, "split the SO PINs among the officers, except the backup HSM's")
 	f.StringVar(&m.backupTo, "backup-to", "", "`FOLDER` for the daily backups, or an S3 bucket as https://ENDPOINT/BUCKET?region=REGION")
 	f.StringVar(&m.recoveryKey, "recovery-key", "", "public `FILE` from chancery backup new-key; by default a key is generated")
