@@ -253,7 +253,8 @@ func writeSampleCluster(n *protectedNode) {
 	backup := record.BackupRecord{Key: sampleID, Recipient: sampleName, Blob: []byte{1}}
 	n.commit(record.PutRecipient{Name: sampleName, Serial: "2"})
 	n.commit(record.PutBackup{BackupRecord: backup}, record.RecipientRemoved{Name: sampleName})
-	expect.Equal(t, "the backups", read(stored.Backups(ctx, sampleName)), []record.BackupRecord{backup}, cmpopts.EquateEmpty())
+	expect.Equal(t, "the backups", read(stored.Backups(ctx, sampleName)), []record.BackupRecord{backup},
+		cmpopts.EquateEmpty(), cmpopts.IgnoreFields(backup, "Leaf"))
 
 	n.commit(record.PutShares{Set: hsmstore.ShareSet{Of: hsmstore.PINOfSO, ID: "current", HSM: sampleName}, Current: true})
 	n.commit(record.PutShares{Set: hsmstore.ShareSet{Of: hsmstore.PINOfSO, ID: "next", HSM: sampleName}})

@@ -96,7 +96,7 @@ func checkReaders(n *protectedNode, readers, samples []any) {
 			faults := &inject.Faults{Spared: []string{
 				"cache.(*Filter)",                        // without its filter, a read goes to the database
 				"scanning a row in inventory.namesAgree", // an unreadable row is damage
-				"archive.whyMissing",          // it only improves a message
+				"archive.whyMissing",                     // it only improves a message
 				followsLog,
 			}}
 			for _, arguments := range combinations(signature, samples) {

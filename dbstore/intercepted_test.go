@@ -189,6 +189,9 @@ func TestCheckpointerPassesUntilLittleIsLeft(t *testing.T) {
 		}
 		dbstore.ForTest(store.Store).AwaitCheckpointer()
 		statements.Stop()
+		if c.moved {
+			expect.ErrorIs(t, "moving the file back", os.Rename(path+".old", path), nil)
+		}
 
 		expect.Equal(t, "the passes with "+c.name, passes, len(c.results))
 		expect.ErrorIs(t, "a commit after "+c.name, commit(), c.want)

@@ -35,7 +35,10 @@ func filesOfSQLite(path string) (openFiles, error) {
 func (files openFiles) check() error {
 	for name, opened := range files {
 		now, err := os.Stat(name)
-		if errors.Is(err, fs.ErrNotExist) || err == nil && !os.SameFile(opened, now) {
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return audit.Unavailable(err)
+		}
+		if !os.SameFile(opened, now) {
 			return replacedError(name)
 		}
 	}
