@@ -51,7 +51,7 @@ type Settings struct {
 	Role string `yaml:"role,omitempty"`
 
 	// CopiedElsewhere states that you copy the files of this backup HSM to another site, also after each new key. Without it, a SoftHSM
-	// token on the CA's own disk does not count as a backup. It has no effect in `hsm.members`.
+	// token on the CA's own disk does not count as a backup. It has no effect in `hsm.members`. Default: `false`.
 	CopiedElsewhere bool `yaml:"copied_elsewhere,omitempty"`
 
 	// Counts is a file with the HSM's own signature counts, which the server compares with the audit log every minute. The help of
