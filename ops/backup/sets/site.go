@@ -155,7 +155,7 @@ func (s *site) begin(set string, p progress, after time.Time) error {
 	if after.After(s.state().Complete) {
 		s.noteComplete(after)
 	}
-	s.setUpdateFailure(nil)
+	_ = s.setUpdateFailure(nil) // the previous failure concerned the previous set
 	if err := s.save(p); err != nil {
 		return err
 	}
