@@ -16,6 +16,7 @@ func TestAStartDoesNotWaitWithAWrongPassword(t *testing.T) {
 	}{
 		{&pgconn.PgError{Code: "28P01"}, true},
 		{&pgconn.PgError{Code: "08P01", Message: "SASL authentication failed"}, true},
+		{&pgconn.PgError{Code: "08P01", Message: `password authentication failed for user "chancery"`}, true},
 		{&pgconn.PgError{Code: "08P01", Message: "query_wait_timeout"}, false},
 	} {
 		expect.Equal(t, "IsWrongPassword of "+c.refusal.Error(), dbstore.IsWrongPassword(c.refusal), c.isWrong)

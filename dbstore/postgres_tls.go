@@ -69,7 +69,7 @@ func isRemote(host string) bool {
 // own errors the code of protocol_violation, so only the text tells (disconnect_client in its objects.c).
 func IsWrongPassword(err error) bool {
 	refused, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && (refused.Code == "28P01" || refused.Code == "08P01" && strings.HasSuffix(refused.Message, "authentication failed"))
+	return ok && (refused.Code == "28P01" || refused.Code == "08P01" && strings.Contains(refused.Message, "authentication failed"))
 }
 
 // explainConnection is [withoutSecret]. It adds a remedy if a server was reached, and refuses the password or lacks the verified TLS that
