@@ -71,7 +71,7 @@ func keyRotateCommand() *cobra.Command {
 		Long: "Programs, roles and policies keep using NAME. The new version signs or encrypts; earlier ones still verify or decrypt.\n" +
 			"With --every or --ahead the current version stays, unless you add --now. Prepared versions are generated and wrapped for\n" +
 			"the backup HSMs under this one approval, so they need no ceremony and no SO PIN when they become current.\n" +
-			"Versions made with --hsm have no backup. Except for encryption keys, later rotations keep those HSMs until --all-hsms.",
+			"Except for encryption keys, later rotations keep the HSMs of --hsm until --all-hsms.",
 		Example: "  chancery key rotate release --reason \"yearly change\" --wait\n" +
 			"  chancery key rotate orders --every 90d --ahead 8\n  chancery key rotate orders --every never",
 	}
